@@ -64,10 +64,15 @@ extension Replicas {
         _ shard: ShardIndex, for session: SessionIndex, now: Moment,
         _ services: borrowing LoopServices
     ) -> Bool {
+        servesByLease(shard, now: now) && !isBehindOwnWrite(session, shard, services)
+            && services.connections[session].roundReadCount == 0
+    }
+
+    /// The same for a client that has no request in progress.
+    @inline(always)
+    package mutating func servesByLease(_ shard: ShardIndex, now: Moment) -> Bool {
         servesAnyKey(shard, now: now) && now.boot < shards[shard].view.readableUntil
             && !shards[shard].view.hasLongRequest && !shards[shard].view.lacksRoom
-            && !isBehindOwnWrite(session, shard, services)
-            && services.connections[session].roundReadCount == 0
     }
 
     /// Keeps a read that has met a deadline until an entry has decided about that. A long read takes this way too: a worker thread

@@ -164,6 +164,13 @@ extension LoopCore {
                         to: &elsewhere[loop, default: header])
                     continue
                 }
+                if PooledReads.isOne(frame.body.span.extracting(range)) {
+                    let address = ChannelAddress(
+                        key: key, origin: origin, incarnation: incarnation, attempt: 0)
+                    try PooledReads(decoding: frame.body, in: range).serve(
+                        frame.body.span, to: address, now: now, &replicas, &services)
+                    continue
+                }
                 let batch = try ReadBatch(decoding: frame.body, in: range)
                 let session = incoming.session(
                     key, attempt: 0, of: origin, now: now, using: &services)

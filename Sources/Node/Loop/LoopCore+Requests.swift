@@ -186,7 +186,7 @@ extension LoopCore {
         if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }
         if services.statistics.forwards >= delegation.leastForwardCount, !followerReads.isServing,
             case .current = access.knowledge,
-            delegation.delegate(bytes, of: index, now: now, replicas, subscribers, &services)
+            delegation.delegate(bytes, of: index, now: now, &replicas, subscribers, &services)
         {
             return 0
         }

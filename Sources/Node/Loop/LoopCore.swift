@@ -201,6 +201,7 @@ package struct LoopCore: ~Copyable {
             for index in finished { drop(index, now: now) }
         }
         if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }
+        if delegation.pool.hasUnsent { delegation.pool.send(now: now, &services) }
         migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
         hasWaitedForTurn = services.isTurnSpent || hasExchanged

@@ -214,6 +214,7 @@ struct InfoReply {
         section.add("martlet_follower_reads", statistics.followerReads)
         section.add("martlet_read_index_requests", statistics.readIndexRequests)
         section.add("martlet_delegated_reads", statistics.delegatedReads)
+        section.add("martlet_pooled_reads", statistics.pooledReads)
         section.add("martlet_forwards", statistics.forwards)
         section.add("martlet_forwards_resent", statistics.forwardRefusals)
         section.add("martlet_unknown_outcomes", statistics.unknownOutcomes)

@@ -24,7 +24,7 @@ struct PlainReader: ~Copyable {
         }
     }
 
-    private let session: SessionIndex
+    private let session: SessionIndex?
     private var context: ExecutionContext
     private(set) var shard = ShardIndex(-1)
 
@@ -33,6 +33,14 @@ struct PlainReader: ~Copyable {
         self.session = session
         context = services.executor.plainReadContext()
         context.touchesKeys = services.touchesKeys(session)
+    }
+
+    /// For reads without a session.
+    @inline(always)
+    init(touchesKeys: Bool, _ services: borrowing LoopServices) {
+        session = nil
+        context = services.executor.plainReadContext()
+        context.touchesKeys = touchesKeys
     }
 
     /// Whether a request is a valid plain read.

@@ -8,7 +8,7 @@ import ShardState
 /// The follower's half of ``ReadDelegation``. `index` is the session of the client's channel.
 extension ReadBatch {
     /// Longer replies come from the leader, which paces them.
-    private static var replyByteLimit: Int { 256 << 10 }
+    static var replyByteLimit: Int { 256 << 10 }
 
     /// Answers the requests up to the first that needs the leader. The replica must be at a read index, and `clock` is the leader's.
     func serve(

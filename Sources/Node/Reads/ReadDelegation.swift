@@ -11,9 +11,7 @@ import ShardState
 import Topology
 
 /// Lets a busy proxy, or a busy node without a replica, spread a numbered database's reads over its replicas (docs/internals/consensus.md).
-///
-/// Invariant: delegated input stays in its session, which has no pending replies and executes nothing meanwhile. So a batch can be
-/// given up at any time, and its input forwarded to the leader.
+/// Reads of spread keys go to a ``ReadPool`` instead.
 struct ReadDelegation: ~Copyable {
     struct Follower {
         let group: GroupID
@@ -29,19 +27,18 @@ struct ReadDelegation: ~Copyable {
         let node: NodeID
         let sentAt: Instant
         /// `nil` for a probe.
-        let session: SessionReference?
-        /// Where its requests are among all bytes that the session has received.
-        let input: Range<Int>
-        let lastRow: Int
+        let input: DelegatedInput?
+        let byteCount: Int
     }
 
-    private static let requestByteLimit = 32 << 10
+    static let requestByteLimit = 32 << 10
     private static let timeoutMilliseconds = 20
     private static let backoffLimitMilliseconds = 2000
     /// How long delegation outlasts the load.
     private static let holdMilliseconds = 100
 
     private let addressOnly = OwnedAddressOnly()
+    var pool = ReadPool()
     private var followers: [Follower] = []
     /// By number; `nil` once it has ended.
     private var batches = Deque<Batch?>()
@@ -65,11 +62,13 @@ struct ReadDelegation: ~Copyable {
         giveUp(now: now, &services) {
             now.boot.milliseconds(since: $0.sentAt) >= Self.timeoutMilliseconds
         }
+        pool.giveUp(now: now, &services)
     }
 
     mutating func linkLost(to node: NodeID, now: Moment, _ services: inout LoopServices) {
         giveUp(now: now, &services) { $0.node == node }
         followers.removeAll { $0.node == node }
+        pool.giveUp(lost: node, now: now, &services)
     }
 
     // MARK: Sending
@@ -77,28 +76,38 @@ struct ReadDelegation: ~Copyable {
     /// Sends a session's whole unused input to a follower and suspends the session, if it is a follower's turn and the input only reads.
     @inline(never)
     mutating func delegate(
-        _ input: Span<UInt8>, of index: SessionIndex, now: Moment, _ replicas: borrowing Replicas,
+        _ input: Span<UInt8>, of index: SessionIndex, now: Moment, _ replicas: inout Replicas,
         _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) -> Bool {
+        if services.cluster.spreads(services.connections[index].database) {
+            guard isBusy(with: index, now: now.boot, services),
+                Self.mayDelegate(index, subscribers, services),
+                let first = FollowerReads.slot(ofFirstRead: input, of: index, services)
+            else { return false }
+            if first.slot != SpreadRules.homeSlot {
+                guard first.byteCount < input.count || replicas.shard(of: first.slot) == nil,
+                    !Self.skips(index, &services)
+                else { return false }
+                if pool.add(input, of: index, now: now, &replicas, &services) { return true }
+                services.connections[index].skippedFollowerReadCount = FollowerReads.skipCount
+                return false
+            }
+        }
         guard let slot = services.connections[index].database.slot, replicas.shard(of: slot) == nil,
             isBusy(with: index, now: now.boot, services),
             Self.mayDelegate(index, subscribers, services),
             let group = services.cluster.directory.shard(of: slot),
             let follower = follower(of: group, turn: replicas.turn, services),
             followers[follower].isOpen || now.boot >= followers[follower].nextProbeAt,
-            FollowerReads.slot(ofFirstRead: input, of: index, services)?.slot == slot
+            FollowerReads.slot(ofFirstRead: input, of: index, services)?.slot == slot,
+            !Self.skips(index, &services)
         else { return false }
-        guard services.connections[index].skippedFollowerReadCount == 0 else {
-            services.connections[index].skippedFollowerReadCount -= 1
-            return false
-        }
         guard let reads = Self.reads(in: input, at: slot, of: index, replicas, &services) else {
             services.connections[index].skippedFollowerReadCount = FollowerReads.skipCount
             return false
         }
         let (node, isOpen) = (followers[follower].node, followers[follower].isOpen)
         let requests = input.extracting(first: isOpen ? reads.byteCount : 0)
-        let start = services.connections[index].receivedByteCount - input.count
         let batch = ReadBatch.encode(
             requests, number: firstNumber + UInt64(batches.count), of: services.connections[index])
         services.outbox.send(
@@ -107,15 +116,21 @@ struct ReadDelegation: ~Copyable {
         batches.append(
             Batch(
                 group: group, node: node, sentAt: now.boot,
-                session: isOpen ? services.connections.reference(to: index) : nil,
-                input: start..<start + requests.count, lastRow: reads.lastRow))
+                input: isOpen
+                    ? DelegatedInput(
+                        suspending: index, before: input, lastRow: reads.lastRow, &services) : nil,
+                byteCount: requests.count))
         guard isOpen else {
             followers[follower].nextProbeAt = now.boot.advanced(
                 milliseconds: Self.backoffLimitMilliseconds)
             return false
         }
-        services.connections[index].firstRequest.forget()
-        services.connections[index].waitReason = .readIndex
+        return true
+    }
+
+    private static func skips(_ index: SessionIndex, _ services: inout LoopServices) -> Bool {
+        guard services.connections[index].skippedFollowerReadCount > 0 else { return false }
+        services.connections[index].skippedFollowerReadCount -= 1
         return true
     }
 
@@ -154,7 +169,12 @@ struct ReadDelegation: ~Copyable {
             !members.contains(where: { [own = services.settings.nodeID] in $0.node == own }),
             let leader = services.cluster.leaders[group]?.leader
         else { return nil }
-        if rotation.turn != turn { rotation = (turn, rotation.count + 1) }
+        if rotation.turn != turn {
+            rotation = (turn, rotation.count + 1)
+            // The leader also answers read indexes and counts the followers' accesses, so it sits out every third lap.
+            let (lap, place) = rotation.count.quotientAndRemainder(dividingBy: members.count)
+            if members[place].node == leader, lap % 3 == 0 { rotation.count += 1 }
+        }
         let node = members[rotation.count % members.count].node
         guard node != leader, services.outbox.bulkLinks[node] != nil else { return nil }
         if let known = followers.firstIndex(where: { $0.group == group && $0.node == node }) {
@@ -203,6 +223,12 @@ struct ReadDelegation: ~Copyable {
     mutating func receive(
         _ frame: [UInt8], in range: Range<Int>, now: Moment, _ services: inout LoopServices
     ) {
+        if PooledReads.isOne(frame.span.extracting(range)) {
+            guard let reply = try? PooledReads.Reply(decoding: frame, in: range) else {
+                return services.statistics.badFrames += 1
+            }
+            return pool.receive(reply, now: now, &services)
+        }
         var reader = ByteReader(frame, in: range)
         guard let reply = try? ReadBatch.Reply(reading: &reader) else {
             return services.statistics.badFrames += 1
@@ -211,33 +237,24 @@ struct ReadDelegation: ~Copyable {
             let batch = batches[Int(position)].take()
         else { return }
         removeEnded()
-        guard reply.hadReadIndex, reply.requestByteCount <= batch.input.count else {
+        guard reply.hadReadIndex, reply.requestByteCount <= batch.byteCount else {
             return fail(batch, pauseMilliseconds: 1, now: now, &services)
         }
         if let follower = follower(of: batch) {
-            if batch.session == nil {
+            if batch.input == nil {
                 followers[follower].isOpen = true
             } else if followers[follower].backoffMilliseconds > 0 {
                 followers[follower].backoffMilliseconds -= 1
             }
         }
-        guard let index = Self.waitingSession(of: batch, services) else { return }
-        if reply.count > 0 {
-            services.connections[index].input.removeFirst(reply.requestByteCount)
-            services.connections[index].firstRequest.forget()
-            let open = services.connections.beginReply(to: Requester(index))
-            services.connections.writer.raw(frame.span.extracting(reader.offset..<range.upperBound))
-            services.endReply(open)
-            services.connections.requestUsed(by: index)
-            services.connections[index].noteCommand(batch.lastRow)
-            services.statistics.commands += reply.count
-            services.statistics.forwards += reply.count
-            services.statistics.delegatedReads += reply.count
-        }
-        if reply.requestByteCount < batch.input.count {
-            services.connections[index].skippedFollowerReadCount = FollowerReads.skipCount
-        }
-        Self.resume(index, now: now, &services)
+        guard let input = batch.input, input.isWaiting(services) else { return }
+        input.answer(
+            reply.count, byteCount: reply.requestByteCount,
+            with: frame.span.extracting(reader.offset..<range.upperBound), &services)
+        services.statistics.delegatedReads += reply.count
+        input.resume(
+            skipCount: reply.requestByteCount < batch.byteCount ? FollowerReads.skipCount : 0,
+            now: now, &services)
     }
 
     private mutating func giveUp(
@@ -255,7 +272,7 @@ struct ReadDelegation: ~Copyable {
     private mutating func fail(
         _ batch: Batch, pauseMilliseconds: Int, now: Moment, _ services: inout LoopServices
     ) {
-        if let follower = follower(of: batch), followers[follower].isOpen || batch.session == nil {
+        if let follower = follower(of: batch), followers[follower].isOpen || batch.input == nil {
             let backoff = min(
                 max(pauseMilliseconds, 2 * followers[follower].backoffMilliseconds),
                 Self.backoffLimitMilliseconds)
@@ -263,9 +280,8 @@ struct ReadDelegation: ~Copyable {
                 group: batch.group, node: batch.node,
                 nextProbeAt: now.boot.advanced(milliseconds: backoff), backoffMilliseconds: backoff)
         }
-        guard let index = Self.waitingSession(of: batch, services) else { return }
-        services.connections[index].skippedFollowerReadCount = 1
-        Self.resume(index, now: now, &services)
+        guard let input = batch.input, input.isWaiting(services) else { return }
+        input.resume(skipCount: 1, now: now, &services)
     }
 
     private func follower(of batch: Batch) -> Int? {
@@ -277,25 +293,5 @@ struct ReadDelegation: ~Copyable {
             batches.removeFirst()
             firstNumber += 1
         }
-    }
-
-    private static func waitingSession(of batch: Batch, _ services: borrowing LoopServices)
-        -> SessionIndex?
-    {
-        guard let session = batch.session, let index = services.connections.session(session),
-            services.connections[index].takesRequests,
-            services.connections[index].waitReason == .readIndex,
-            services.connections[index].usedByteCount == batch.input.lowerBound
-        else { return nil }
-        return index
-    }
-
-    private static func resume(_ index: SessionIndex, now: Moment, _ services: inout LoopServices) {
-        // No reply is pending, so this wait ends with the turn.
-        guard services.connections[index].input.isEmpty else {
-            return services.connections.suspend(index, until: .replies, now: now)
-        }
-        services.connections[index].waitReason = nil
-        services.connections.resumeInput(of: index, into: &services.outbox)
     }
 }

@@ -187,11 +187,16 @@ package struct Outbox: Sendable {
         }
     }
 
-    /// Adds an encoded ``ReadBatch``.
+    /// Adds an encoded ``ReadBatch`` or ``PooledReads``.
     package mutating func send(batch: [UInt8], of channel: ChannelKey, to node: NodeID) {
         let place = requests.index(of: node) ?? beginRequests(to: node)
         ForwardFrame.append(.batch, body: batch.span, channel, to: &requests[valueAt: place])
         if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
+    }
+
+    package mutating func send(batch: [UInt8], of channel: ChannelKey, toLoop loop: Int) {
+        if requestsToLoops[loop] == nil { requestsToLoops[loop] = header }
+        ForwardFrame.append(.batch, body: batch.span, channel, to: &requestsToLoops[loop, default: []])
     }
 
     /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.

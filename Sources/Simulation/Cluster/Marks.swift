@@ -23,6 +23,7 @@ package struct Marks: Equatable, Sendable {
     package var followerReads = 0
     /// Only seeds with spread keys have them.
     package var delegatedReads = 0
+    package var pooledReads = 0
     package var boundReads = 0
     package var tickReads = 0
     package var jointConfigurations = 0
@@ -124,7 +125,7 @@ package struct Marks: Equatable, Sendable {
     }
 
     private var optional: [(name: String, count: Int)] {
-        delegatedReads > 0 ? [("delegated reads", delegatedReads)] : []
+        [("delegated reads", delegatedReads), ("pooled reads", pooledReads)].filter { $0.1 > 0 }
     }
 
     /// Those that were never reached.
@@ -147,6 +148,7 @@ package struct Marks: Equatable, Sendable {
         leaseReads += statistics.leaseReads
         roundReads += statistics.roundReads
         delegatedReads += statistics.delegatedReads
+        pooledReads += statistics.pooledReads
         followerReads += statistics.followerReads
         boundReads += statistics.boundReads
         tickReads += statistics.tickReads
@@ -181,6 +183,7 @@ package struct Marks: Equatable, Sendable {
         left.leaseReads += right.leaseReads
         left.roundReads += right.roundReads
         left.delegatedReads += right.delegatedReads
+        left.pooledReads += right.pooledReads
         left.followerReads += right.followerReads
         left.boundReads += right.boundReads
         left.tickReads += right.tickReads

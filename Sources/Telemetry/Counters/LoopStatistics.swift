@@ -31,6 +31,7 @@ package struct LoopStatistics: Equatable, Sendable {
     package var readIndexRequests = 0
     /// Those of ``forwards`` that followers have answered.
     package var delegatedReads = 0
+    package var pooledReads = 0
     /// Replies that were lost with a leader or a link, and delivered from receipts.
     package var recoveredReplies = 0
     /// Attempts (see ``ForwardFrame``) of other loops and nodes that were refused here.
@@ -118,6 +119,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.forwards -= baseline.forwards
         rest.followerReads -= baseline.followerReads
         rest.delegatedReads -= baseline.delegatedReads
+        rest.pooledReads -= baseline.pooledReads
         rest.readIndexRequests -= baseline.readIndexRequests
         rest.forwardRefusals -= baseline.forwardRefusals
         rest.recoveredReplies -= baseline.recoveredReplies

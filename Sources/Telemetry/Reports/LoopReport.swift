@@ -140,6 +140,7 @@ package struct LoopReport: Sendable {
         statistics.forwards += other.statistics.forwards
         statistics.followerReads += other.statistics.followerReads
         statistics.delegatedReads += other.statistics.delegatedReads
+        statistics.pooledReads += other.statistics.pooledReads
         statistics.readIndexRequests += other.statistics.readIndexRequests
         statistics.forwardRefusals += other.statistics.forwardRefusals
         statistics.recoveredReplies += other.statistics.recoveredReplies
