@@ -112,9 +112,9 @@ extension RaftGroup {
     /// other voters may elect one together, and go on without them, and without replicas that can't be used any more.
     ///
     /// All of them must agree, so the winner has each entry that any of them has. If no voter is left, the learners take their
-    /// place.
+    /// place. A learner with `isPromoted` joins the voters, because it has entries that they lack.
     package mutating func goOn(
-        without lost: [NodeID], unusable: [ReplicaID] = [], now: Moment
+        without lost: [NodeID], unusable: [ReplicaID] = [], isPromoted: Bool = false, now: Moment
     ) {
         guard role != .leader, now.boot >= refusalDeadline else { return }
         let configuration = configuration
@@ -123,7 +123,10 @@ extension RaftGroup {
         }
         guard members.count < configuration.members.count else { return }
         let voters = members.filter { configuration.hasVote($0.replica) }
-        survivors = voters.isEmpty ? members : voters
+        let promoted = isPromoted ? replica : nil
+        survivors = members.filter {
+            voters.isEmpty || voters.contains($0) || $0.replica == promoted
+        }
     }
 
     // MARK: Voting

@@ -96,13 +96,22 @@ extension HomeCore {
             peers.allSatisfy({ logEnds[$0] != nil })
         else { return }
         recoveryBeganAt = nil
-        var latest = SortedMap<GroupID, LogEnd>()
-        for end in peers.flatMap({ logEnds[$0]?.ends ?? [] })
-        where latest[end.group].map({ ($0.term, $0.index) < (end.term, end.index) }) ?? true {
-            latest[end.group] = end
+        var logs = SurvivingLogs()
+        for node in peers { logs.add(logEnds[node]?.ends ?? [], of: node) }
+        let ends = ownReports.values.map { LogEnd($0.status) }
+        logs.add(ends, of: nodeID)
+        // The voters would wait forever for a learner of an earlier release.
+        let mayPromote = peers.allSatisfy {
+            peerLevels[$0] ?? ApplyLevel.first >= ApplyLevel.spreadRules
         }
-        let outdated = ownReports.values.map { LogEnd($0.status) }.filter { own in
-            latest[own.group].map { own.isOutdated(by: $0) } ?? false
+        var (outdated, promoted): ([GroupID], [GroupID]) = ([], [])
+        for end in ends {
+            let learners = mayPromote ? logs.learnersAhead(in: end.group, unusable: unusable) : []
+            if learners.contains(nodeID) {
+                promoted.append(end.group)
+            } else if !learners.isEmpty || logs.isOutdated(end) {
+                outdated.append(end.group)
+            }
         }
         let names = givenUp.map { label($0) }.joined(separator: ", ")
         effects.append(
@@ -111,7 +120,7 @@ extension HomeCore {
                 "an operator forced recovery of leaderless shards from the surviving replicas"
                     + (givenUp.isEmpty ? "" : ", without \(names)")))
         let message = CoreMessage.goOn(
-            without: givenUp, unusable: unusable, outdated: outdated.map(\.group))
+            without: givenUp, unusable: unusable, outdated: outdated, promoted: promoted)
         if settings.fault != .lostNodesAwaited { post(toEachLoop: message, into: &effects) }
     }
 }

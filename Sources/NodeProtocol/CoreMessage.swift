@@ -24,7 +24,9 @@ package enum CoreMessage: Sendable {
     case transferLeadership(GroupID, to: NodeID)
     /// An operator has given up these nodes. Groups without a leader go on without them and the replicas that can't be used;
     /// not those whose replicas here are `outdated`.
-    case goOn(without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID])
+    /// In the `promoted` groups, this node's learner is ahead of all surviving voters.
+    case goOn(
+        without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID], promoted: [GroupID])
     /// The leader of group 0 says which replica of the group this node has, or should have. It is sent when
     /// the node can't know that itself: the journal's first record of the group is lost, or the group is 0.
     case currentReplica(GroupID, ReplicaID, Configuration, from: NodeID)

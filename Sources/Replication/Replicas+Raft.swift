@@ -263,12 +263,15 @@ extension Replicas {
     }
 
     package mutating func goOn(
-        without lost: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID], now: Moment
+        without lost: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID],
+        promoted: [GroupID], now: Moment
     ) {
         for index in shards.indices
         where !shards[index].isRetired && !outdated.contains(shards[index].group) {
             let replicas = unusable.filter { $0.group == shards[index].group }.map(\.replica)
-            shards[index].raft.goOn(without: lost, unusable: replicas, now: now)
+            let isPromoted = promoted.contains(shards[index].group)
+            shards[index].raft.goOn(
+                without: lost, unusable: replicas, isPromoted: isPromoted, now: now)
         }
     }
 

@@ -76,6 +76,23 @@ import Testing
         #expect(cluster.group(3).commitIndex >= index && cluster.group(4).commitIndex >= index)
     }
 
+    @Test("elects a promoted learner only with the surviving voters") func promotedLearner() {
+        var cluster = Self.led(learners: [4])
+        cluster.crash(3)
+        _ = cluster.propose(1, "c")
+        cluster.run(100)
+        for number in 1...2 { cluster.crash(number) }
+        cluster.run(2_000)
+        cluster.goOn(4, without: [1, 2], isPromoted: true)
+        cluster.run(2_000)
+        #expect(cluster.leader == nil)
+        cluster.restart(3)
+        cluster.run(3_000)
+        #expect(cluster.leader == 4)
+        #expect(Self.log(cluster, 3).contains("c"))
+        #expect(cluster.group(3).configuration.voters.map(\.replica.rawValue) == [3, 4])
+    }
+
     @Test("waits for every copy that isn't given up") func waitsForAll() {
         var cluster = Self.led(voters: [1, 2, 3, 4, 5])
         for number in 1...3 { cluster.crash(number) }

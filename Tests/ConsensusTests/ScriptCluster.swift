@@ -213,9 +213,10 @@ struct ScriptCluster {
     }
 
     /// Tells the replica that the nodes of these others are gone for good.
-    mutating func goOn(_ number: Int, without lost: [Int]) {
+    mutating func goOn(_ number: Int, without lost: [Int], isPromoted: Bool = false) {
         let now = replicas[number - 1].now
-        replicas[number - 1].group?.goOn(without: lost.map { Self.member($0).node }, now: now)
+        replicas[number - 1].group?.goOn(
+            without: lost.map { Self.member($0).node }, isPromoted: isPromoted, now: now)
     }
 
     /// Tells these replicas that the node of `suspect` refuses connections.

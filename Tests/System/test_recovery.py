@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """Most servers are lost for good: an operator lets the last one go on, and gives it others."""
+import contextlib
 import shutil
 import subprocess
+
+import redis
 
 from harness import MARTLET, Suite, client_of, cluster, wait_until
 from test_replacement import finished, joined, replace, topology
@@ -66,6 +69,35 @@ def two_of_three():
                 for shard in topology(first)["shards"]:
                     assert {replica["node"] for replica in shard["replicas"]} == members, shard
                 assert client.incr("later") == 2
+
+
+@suite.test
+def learner_ahead():
+    """metadata that only a learner has survives the loss of two voters"""
+    with cluster(3, ("cluster.shards=4", "cluster.balance=false", "journal.segment-size=1mb")) as nodes:
+        nodes.wait_ready()
+        nodes.local("add")
+        voter, *lost, learner = 1, 2, 3, 4
+
+        def users(number):
+            with client_of(nodes, number) as client:
+                return client.acl_users()
+
+        def add_user(name):
+            with contextlib.suppress(redis.RedisError), client_of(nodes, learner) as client:
+                return client.acl_setuser(name)
+
+        wait_until(lambda: "learner" in [node["role"] for node in topology(nodes.nodes[0])["nodes"]], 30, "the fourth node has joined")
+        nodes.kill(voter)
+        wait_until(lambda: add_user("before") and "before" in users(learner), 30, "the learner has the user")
+        for number in lost:
+            nodes.kill(number)
+        nodes.restart(voter)
+        asked = nodes.nodes[learner - 1]
+        wait_until(lambda: sorted(node["state"] for node in topology(asked)["nodes"]) == ["alive", "alive", "dead", "dead"]
+                   and recover(asked, "--yes").returncode == 0, 30, "the shards recover")
+        wait_until(lambda: add_user("after") and "after" in users(voter), 30, "the metadata accepts changes")
+        assert sorted(users(voter)) == ["after", "before", "default"], users(voter)
 
 
 if __name__ == "__main__":

@@ -492,8 +492,9 @@ extension LoopCore {
                 voters: voters, learners: learners, now: now, using: &services)
         case .transferLeadership(let group, let node):
             replicas.transfer(group, to: node, now: now, using: &services)
-        case .goOn(let lost, let unusable, let outdated):
-            replicas.goOn(without: lost, unusable: unusable, outdated: outdated, now: now)
+        case .goOn(let lost, let unusable, let outdated, let promoted):
+            replicas.goOn(
+                without: lost, unusable: unusable, outdated: outdated, promoted: promoted, now: now)
         case .raftDatagram(let node, let body):
             receive(PeerFrame(type: .datagram, body: body), from: node, isRelayed: false, now: now)
         case .leaderHints(let hints):
