@@ -10,7 +10,10 @@ import urllib.error
 import urllib.request
 import uuid
 
+import dramatiq
+import limits
 import pytest
+from dramatiq.brokers.redis import RedisBroker
 
 import harness
 import proxies
@@ -215,6 +218,60 @@ def test_flags_exactly_what_a_rule_refuses(sharded):
         spread(sharded, *(f"--add={prefix}" for prefix in requests))
         refused = {prefix for prefix, request in requests.items() if client.run(*request).startswith(b"-")}
     assert refused == {prefix for prefix in requests if rows[f"{prefix}*"]["refused"]} == {"several:", "weight:", "listed:", "scanned:"}
+
+
+def test_keeps_the_keys_of_dramatiq_before_a_worker_dies(sharded):
+    broker = RedisBroker(host="127.0.0.1", port=sharded["plain_port"], namespace="work", maintenance_chance=0)
+    with connect(sharded) as client:
+        def traffic():
+            for number in range(50):
+                broker.enqueue(dramatiq.Message(f"tenant{number}", "send", (VALUE * 4,), {}, {}))
+                client.run("GET", f"workshop:{number}")
+
+        report, rows = observe(sharded, traffic)
+        assert (report["add"], rows["work:*"]["refused"]) == (["workshop:"], ["KEYS in scripts"])
+        spread(sharded, *shlex.split(report["command"])[2:])
+    assert broker.do_fetch("tenant0", 1)
+    broker.client.zadd("work:__heartbeats__", {broker.broker_id: 1})
+    heir = RedisBroker(client=broker.client, namespace="work", maintenance_chance=1_000_000)
+    assert heir.do_fetch("tenant0", 1)
+
+
+def test_reads_the_branches_that_a_script_did_not_take(sharded):
+    flagged = {
+        "alias": "local rcall = redis.call rcall ( -- why\n 'Keys', ARGV[1])", "long": "pcall(redis.call, [=[keys]=], '{' .. ARGV[1])",
+        "cursor": "redis.pcall('SCAN', math.max(0, 1), 'MATCH', ARGV[1])", "table": "redis.call(unpack({'scan', 0, 'match', ARGV[1]}))"}
+    harmless = {
+        "comment": "-- redis.call('dbsize')\n --[[\n redis.call('dbsize') ]]", "text": r"""error("\" redis.call('dbsize')")""",
+        "field": "redis.call('HGET', ARGV['scan'], 'keys', ARGV[1] == 'dbsize')", "literal": "redis.call('KEYS', 'named:' .. ARGV[1])"}
+    with connect(sharded) as client:
+        def refused(branches):
+            scripts = [("EVAL", f"if ARGV[1] then {branch} end", 1, f"{name}:1") for name, branch in branches.items()]
+            _, rows = observe(sharded, lambda: run_all(client, [*scripts, ("GET", "named:1"), ("FCALL", "rare", 1, "library:1")]))
+            return {name.removesuffix(":*"): row["refused"] for name, row in rows.items() if row["refused"]}
+
+        run_all(client, [("FUNCTION", "LOAD", "#!lua name=rare\n"
+                          "redis.register_function('rare', function(_, args) return args[1] and redis.call('KEYS', args[1]) end)")])
+        assert set(refused(flagged | harmless)) == {*flagged, "named", "library"}
+        assert refused({"all": "redis.call'flushdb' redis.call('scan', 0)"})["named"] == ["FLUSHDB in scripts", "SCAN in scripts"]
+
+
+def test_frequent_refusable_requests_do_not_hide_rare_ones(sharded):
+    storage = limits.storage.RedisStorage(f"redis://127.0.0.1:{sharded['plain_port']}")
+    # Its source doesn't name the command.
+    script = "for i = 1, 300 do redis.call(ARGV[1], 0, 'MATCH', 'often:' .. i .. ':*') end redis.call(ARGV[1], 0, 'MATCH', 'last:*')"
+    with connect(sharded) as client:
+        def traffic():
+            storage.incr("ann", 60)
+            storage.reset()
+            run_all(client, [("RPUSH", "often:list", *range(1000)), ("EVAL", script, 0, "SCAN"),
+                             ("BLMPOP", 0, 2, "often:list", "popped:1", "LEFT"), ("SORT", "ids", "BY", "sorted:*"),
+                             *(request for number in range(999) for request in (
+                                 ("BLMPOP", 0, 2, "often:list", f"often:{number}", "LEFT"), ("SORT", "ids", "BY", f"often:{number}:*"))),
+                             *(("GET", f"{name}:1") for name in ("last", "popped", "sorted", "offer"))])
+
+        _, rows = observe(sharded, traffic)
+    assert {name for name, row in rows.items() if row["refused"]} == {"LIMITS:*", "often:*", "last:*", "popped:*", "sorted:*"}
 
 
 def test_the_status_shows_a_move(sharded):

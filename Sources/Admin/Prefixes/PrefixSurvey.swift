@@ -105,10 +105,11 @@ struct PrefixSurvey {
                     + (stratum.command.lowercased().hasPrefix("sort")
                         ? " with a pattern" : " in scripts")
             case .queuedPattern: stratum.command.uppercased() + " in transactions"
+            case .blockingAcrossSlots: stratum.command.uppercased() + " on several slots"
             }
-        if usage == .pattern || usage == .queuedPattern {
+        if usage == .pattern || usage == .queuedPattern || usage == .blockingAcrossSlots {
             for start in stratum.requests.joined() {
-                refusals.add(via, reaching: start, isPattern: true)
+                refusals.add(via, reaching: start)
             }
             return
         }
@@ -128,7 +129,8 @@ struct PrefixSurvey {
             if usage == .blocking || usage == .blocked {
                 tally.blockingCommands = [via]
                 for name in names where isScattered {
-                    refusals.add("\(via) on several slots", reaching: name, isPattern: false)
+                    refusals.add(
+                        "\(via) on several slots", reaching: PrefixCover.prefix(ofOnly: name))
                 }
             } else if usage == .undeclared || isScattered && usage != .splittable {
                 tally.atomicUses = [via]

@@ -145,7 +145,7 @@ extension CommandExecutor {
         end(script, isAborted: ending != .answered, on: machine, &context)
         if needsGrant { return awaitGrant(&context) }
         if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
-            sample(request, keyCount: call.keyCount, used: script.usedKeys)
+            sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
         }
         if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
             let byteCount = context.grownByteCount - script.before.made - script.before.stored
@@ -203,15 +203,18 @@ extension CommandExecutor {
         else { return }
         var keys = script.usedKeys.take() ?? SampledKeys()
         keys.add(keysOf: call, table.commands[row])
-        keys.add(SampledPattern.all(in: call, row: row, table.commands[row]))
+        keys.add(SampledPattern.all(in: call, table.commands[row]))
         script.usedKeys = keys
     }
 
     @inline(never)
-    private mutating func sample(_ request: borrowing Request, keyCount: Int, used: SampledKeys?) {
-        let script = SampledScript(request, keyCount: keyCount, used: used ?? SampledKeys())
+    private mutating func sample(
+        _ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys?
+    ) {
+        let script = SampledScript(
+            request, source: source, keyCount: keyCount, used: used ?? SampledKeys())
         if keySampler.isActive {
-            keySampler.add(script.keys, script.usage)
+            keySampler.add(script)
         } else {
             scriptTrace.add(script)
         }

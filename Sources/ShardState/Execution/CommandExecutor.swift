@@ -545,7 +545,7 @@ package struct CommandExecutor: ~Copyable {
         calls.add(records.calls)
         scriptFlush = records.scriptFlush
         scriptTrace.add(records.scriptTrace)
-        for script in records.scriptTrace.scripts { keySampler.add(script.keys, script.usage) }
+        for script in records.scriptTrace.scripts { keySampler.add(script) }
         accessLog.adopt(records.accessLog)
         denialCounts = zip(denialCounts, records.denialCounts).map(+)
         lua.messages += records.messages

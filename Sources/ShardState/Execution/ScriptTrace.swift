@@ -1,3 +1,4 @@
+import Lua
 import Primitives
 
 /// The commands that scripts have called, kept for `MONITOR` until the end of the event-loop iteration.
@@ -14,6 +15,8 @@ package struct ScriptTrace {
 
     private static let byteLimit = 4 << 20
     private static let scriptLimit = 64
+    /// For scripts that are the first of their source, or that a spread rule can refuse.
+    private static let rareScriptLimit = 1024
 
     /// Whether a monitor or the ``KeySampler`` follows scripts.
     package var isOn = false
@@ -36,7 +39,11 @@ package struct ScriptTrace {
     }
 
     mutating func add(_ script: SampledScript) {
-        if scripts.count < Self.scriptLimit { scripts.append(script) }
+        let isRare =
+            !script.keys.patterns.isEmpty || !scripts.contains { $0.source.id == script.source.id }
+        if scripts.count < (isRare ? Self.rareScriptLimit : Self.scriptLimit) {
+            scripts.append(script)
+        }
     }
 
     /// Adds what a worker thread has recorded.

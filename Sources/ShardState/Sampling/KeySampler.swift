@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Lua
 import Primitives
 import RESP
 import Telemetry
@@ -17,12 +18,14 @@ package struct KeySampler {
     private static let idleMilliseconds = 10_000
     private static let transactionLimit = 4096
     private static let waiterLimit = 512
+    private static let sourceLimit = 1024
 
     package private(set) var isActive = false
     private var windows = SortedMap<UInt64, SamplingWindow>()
     /// The keys since `WATCH` or `MULTI`, by connection.
     private var transactions = SortedMap<UInt64, SampledKeys>()
     private var hasDroppedTransactions = false
+    private var possibleCalls = SortedMap<ScriptID, PossibleCalls>()
 
     package init() {}
 
@@ -61,7 +64,7 @@ package struct KeySampler {
         default: break
         }
         if isQueued, SampledPattern.concernsDatabase(command) {
-            add(SampledPattern(row: row, command: command.fullName, start: []), .queuedPattern)
+            add([SampledPattern(command: command.fullName, start: [])], .queuedPattern)
         }
         guard command.keys.positions.first > 0, !command.categories.contains(.pubsub) else {
             return
@@ -74,14 +77,23 @@ package struct KeySampler {
             transactions[connection, default: SampledKeys()].add(keysOf: request, command)
         }
         guard !command.categories.contains(.scripting) else { return }
-        for pattern in SampledPattern.all(in: request, row: row, command) { add(pattern, .pattern) }
+        add(SampledPattern.all(in: request, command), .pattern)
         let usage: KeySamples.Usage =
             mayBlock && !isQueued ? .blocking : command.splitting == nil ? .command : .splittable
         for index in 0..<windows.count { add(request, row: row, command, usage, to: index) }
     }
 
+    mutating func add(_ script: SampledScript) {
+        guard isActive else { return }
+        if possibleCalls.count >= Self.sourceLimit { possibleCalls.removeAll() }
+        let calls = possibleCalls[script.source.id] ?? PossibleCalls(in: script.source.text)
+        possibleCalls[script.source.id] = calls
+        add(calls.requests(using: script.keys.names))
+        add(script.keys.patterns)
+        add(script.keys, script.usage)
+    }
+
     mutating func add(_ keys: SampledKeys, _ usage: KeySamples.Usage) {
-        for pattern in keys.patterns { add(pattern, .pattern) }
         for index in 0..<windows.count where !keys.names.isEmpty {
             windows[valueAt: index].add(usage, row: 0, command: "", keyCount: keys.names.count) {
                 keys
@@ -112,14 +124,14 @@ package struct KeySampler {
         }
     }
 
-    private mutating func add(_ pattern: SampledPattern, _ usage: KeySamples.Usage) {
-        var keys = SampledKeys()
-        keys.add(name: pattern.start)
-        for index in 0..<windows.count {
-            windows[valueAt: index].add(
-                usage, row: pattern.row, command: pattern.command, keyCount: 1
-            ) { keys }
-        }
+    private mutating func add(_ patterns: [SampledPattern], _ usage: KeySamples.Usage) {
+        var requests = RefusableRequests()
+        for pattern in patterns { requests.add(pattern, usage) }
+        add(requests)
+    }
+
+    private mutating func add(_ requests: RefusableRequests) {
+        for index in 0..<windows.count { windows[valueAt: index].add(requests) }
     }
 
     private mutating func add(_ waiters: borrowing WaiterQueue, to index: Int) {
@@ -146,6 +158,16 @@ package struct KeySampler {
         to index: Int
     ) {
         let keyCount = command.keys.positions.onlyIndex(in: request) == nil ? 2 : 1
+        if keyCount > 1, usage == .blocking || usage == .blocked {
+            var keys = SampledKeys()
+            keys.add(keysOf: request, command)
+            let slots = keys.names.map { SlotID(key: $0.span) }
+            if slots.contains(where: { $0 != slots[0] }) {
+                add(
+                    keys.names.map { SampledPattern(command: command.fullName, key: $0) },
+                    .blockingAcrossSlots)
+            }
+        }
         windows[valueAt: index].add(usage, row: row, command: command.fullName, keyCount: keyCount)
         {
             var keys = SampledKeys()

@@ -1,4 +1,5 @@
 import Commands
+import Lua
 import Primitives
 import RESP
 import Telemetry
@@ -14,7 +15,7 @@ package struct SampledKeys: Sendable {
     /// Sorted.
     package private(set) var names: [[UInt8]] = []
     /// Those of a script's calls.
-    private(set) var patterns: [SampledPattern] = []
+    private(set) var patterns = RefusableRequests()
     /// How many leading bytes the last dropped name shared with another. No two kept names share more.
     private var droppedLength = Int.max
 
@@ -42,9 +43,7 @@ package struct SampledKeys: Sendable {
     }
 
     mutating func add(_ others: [SampledPattern]) {
-        for pattern in others where patterns.count < Self.nameLimit && !patterns.contains(pattern) {
-            patterns.append(pattern)
-        }
+        for pattern in others { patterns.add(pattern, .pattern) }
     }
 
     mutating func add(name: [UInt8]) {
@@ -82,12 +81,13 @@ package struct SampledKeys: Sendable {
 struct SampledScript: Sendable {
     private(set) var keys: SampledKeys
     let usage: KeySamples.Usage
+    let source: LuaSource
 
     /// With more declared keys than this, undeclared ones are sampled but not recognized as such.
     private static let declaredLimit = 1024
 
-    init(_ request: borrowing Request, keyCount: Int, used: SampledKeys) {
-        keys = used
+    init(_ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys) {
+        (keys, self.source) = (used, source)
         var undeclared = used.names
         for position in 0..<min(keyCount, Self.declaredLimit) {
             let name = KeySamples.name(of: request[3 + position])

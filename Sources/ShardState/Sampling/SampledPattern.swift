@@ -5,10 +5,14 @@ import Telemetry
 
 /// Keys that a command reaches without naming them. No loan can fetch those, so ``KeyOwnership`` refuses it if a rule matches one.
 struct SampledPattern: Equatable, Sendable {
-    let row: Int
     let command: String
     /// What all those keys begin with.
     let start: [UInt8]
+
+    /// The text before the first wildcard.
+    static func start(of pattern: [UInt8]) -> [UInt8] {
+        Array(pattern.prefix { !#"*?[\"#.utf8.contains($0) })
+    }
 
     static func concernsDatabase(_ command: Command) -> Bool {
         switch command.sessionCommand {
@@ -18,13 +22,13 @@ struct SampledPattern: Equatable, Sendable {
     }
 
     /// Those of `SORT`, or of a command on the whole database.
-    static func all(in request: borrowing Request, row: Int, _ command: Command) -> [Self] {
+    static func all(in request: borrowing Request, _ command: Command) -> [Self] {
         var starts: [[UInt8]] = []
         if concernsDatabase(command) {
             let pattern =
                 command.sessionCommand == .keys
                 ? KeySamples.name(of: request[1]) : values(of: "match", in: request).last ?? []
-            starts = [Array(pattern.prefix { !#"*?[\"#.utf8.contains($0) })]
+            starts = [Self.start(of: pattern)]
         } else if command.behavior.reach == .anyKeys, command.categories.contains(.list) {
             let keys = [KeySamples.name(of: request[1])] + values(of: "store", in: request)
             for pattern in values(of: "by", in: request) + values(of: "get", in: request) {
@@ -40,7 +44,7 @@ struct SampledPattern: Equatable, Sendable {
                 starts.append(start)
             }
         }
-        return starts.map { Self(row: row, command: command.fullName, start: $0) }
+        return starts.map { Self(command: command.fullName, start: $0) }
     }
 
     private static func values(of option: String, in request: borrowing Request) -> [[UInt8]] {
@@ -50,5 +54,12 @@ struct SampledPattern: Equatable, Sendable {
             values.append(KeySamples.name(of: request[index]))
         }
         return values
+    }
+}
+
+extension SampledPattern {
+    /// A pattern that stands for one key.
+    init(command: String, key: [UInt8]) {
+        self.init(command: command, start: PrefixCover.prefix(ofOnly: key))
     }
 }

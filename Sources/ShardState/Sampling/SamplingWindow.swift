@@ -24,6 +24,7 @@ struct SamplingWindow {
     private(set) var polledAt: Instant
     private var strata = SortedMap<Int, KeySamples.Stratum>()
     private var requestCount = 0
+    private var refusable = RefusableRequests()
     /// Both by the shard's first slot.
     private var parts = SortedMap<UInt16, KeySamples.Scan>()
     private var scans = SortedMap<UInt16, Progress>()
@@ -64,6 +65,8 @@ struct SamplingWindow {
         }
     }
 
+    mutating func add(_ requests: RefusableRequests) { refusable.add(requests) }
+
     /// Visits the next keys. A key's chance to be reported grows with its size, so no large one is passed over.
     mutating func continueScan(of keyspace: borrowing Keyspace, slots: ClosedRange<UInt16>) {
         let progress = scans[slots.lowerBound] ?? Progress()
@@ -99,7 +102,8 @@ struct SamplingWindow {
 
     mutating func take(now: Instant) -> KeySamples {
         var samples = KeySamples()
-        (samples.strata, samples.scans) = (strata.values, parts.values)
+        (samples.strata, samples.scans) = (strata.values + refusable.strata, parts.values)
+        refusable = RefusableRequests()
         parts.removeAll()
         strata.removeAll()
         (requestCount, storedKeyCount, polledAt) = (0, 0, now)

@@ -20,9 +20,11 @@ package struct KeySamples: Equatable, Sendable {
         case pattern = 8
         /// A command on the whole database in a transaction. Its one name is empty.
         case queuedPattern = 9
+        /// The keys of blocking commands on several hash slots, named as for ``pattern``. They are also sampled as ``blocking``.
+        case blockingAcrossSlots = 10
     }
 
-    /// A uniform sample of similar requests.
+    /// A uniform sample of similar requests; for those that a spread rule can refuse, a ``PrefixCover`` of all.
     package struct Stratum: Equatable, Sendable {
         package let usage: Usage
         package let command: String
