@@ -95,6 +95,16 @@ package struct Feeds {
         hasUnsent = true
     }
 
+    /// Has an owner track a key that was read in a loan. Returns `false` if its feed is not open.
+    mutating func track(_ key: Span<UInt8>, after notice: LoanNotice, at group: GroupID) -> Bool {
+        guard has(group), self[group].target != nil, self[group].lastChance == nil else {
+            return false
+        }
+        self[group].end.add(.track, notice, of: key)
+        hasUnsent = true
+        return true
+    }
+
     /// Has the leaders answer once all is in force that they were told.
     ///
     /// - Returns: The number that their ``Feed/syncedNumber`` will reach.

@@ -221,6 +221,11 @@ extension Subscribers {
                 offset = deliver(
                     record, in: bytes, .channel, of: group, event: (database, isOwn, isOfLoop),
                     using: &services)
+            case .changed where !record.text.isEmpty:
+                endLoan(
+                    of: bytes.extracting(record.name),
+                    LoanNotice(bytes.extracting(record.text)) ?? .stale, from: group,
+                    using: &services)
             case .split:
                 takeSplitMark(record, in: bytes, of: group, now: now, using: &services)
             default:

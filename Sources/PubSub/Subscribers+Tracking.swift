@@ -4,6 +4,7 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Topology
 
 /// `CLIENT TRACKING`: clients are told when keys change that they may have cached.
 extension Subscribers {
@@ -95,6 +96,9 @@ extension Subscribers {
                 staysTracked = trackedKeys.add(key, of: group, reader: reader)
             } else {
                 owe([name], to: index)
+                if services.cluster.spreads(database) {
+                    untrackOnBothSides(name, for: reader, services)
+                }
             }
         }
         if writer != 0, !readers.isEmpty, !staysTracked { feeds.tell(group, .untrack, name: name) }
@@ -103,6 +107,44 @@ extension Subscribers {
             let prefix = topics[.prefix].items[place].name
             let position = trackedKeys.broadcasts.insert(prefix.span, []).index
             trackedKeys.broadcasts[valueAt: position].append((name, database, writer))
+        }
+    }
+
+    /// Hands the readers of an unchanged key over to its owner, or invalidates the key.
+    ///
+    /// The home shard keeps them too: a read may be waiting for the next loan, or be of another database's key.
+    mutating func endLoan(
+        of key: Span<UInt8>, _ notice: LoanNotice, from group: GroupID,
+        using services: inout LoopServices
+    ) {
+        let readers = trackedKeys.readers(of: key, in: group).filter {
+            tracked($0, services) != nil
+        }
+        if notice != .stale, !readers.isEmpty,
+            let owner = services.cluster.directory.shard(of: SlotID(key: key)),
+            feeds.track(key, after: notice, at: owner)
+        {
+            for reader in readers { _ = trackedKeys.add(key, of: owner, reader: reader) }
+            return
+        }
+        let name = [UInt8](copying: key)
+        _ = trackedKeys.remove(key, of: group)
+        if notice != .stale { feeds.tell(group, .untrack, name: name) }
+        for reader in readers {
+            owe([name], to: reader.index)
+            untrackOnBothSides(name, for: reader, services)
+        }
+    }
+
+    /// One invalidation covers all of a client's earlier reads, on the home shard and at the key's owner.
+    private mutating func untrackOnBothSides(
+        _ key: [UInt8], for reader: SessionReference, _ services: borrowing LoopServices
+    ) {
+        for slot in [SpreadRules.homeSlot, SlotID(key: key.span)] {
+            guard let group = services.cluster.directory.shard(of: slot),
+                trackedKeys.remove(reader: reader, of: key.span, in: group)
+            else { continue }
+            feeds.tell(group, .untrack, name: key)
         }
     }
 

@@ -95,6 +95,27 @@ package struct TrackedKeys {
         return isNew
     }
 
+    func readers(of key: Span<UInt8>, in group: GroupID) -> [SessionReference] {
+        guard let table = tables.index(of: group), let place = tables[valueAt: table].index(of: key)
+        else { return [] }
+        return tables[valueAt: table][valueAt: place]
+    }
+
+    /// Forgets one reader of a key, and returns whether it was the last.
+    mutating func remove(reader: SessionReference, of key: Span<UInt8>, in group: GroupID) -> Bool {
+        guard let table = tables.index(of: group),
+            let place = tables[valueAt: table].index(of: key),
+            let position = tables[valueAt: table][valueAt: place].firstIndex(where: {
+                $0.index == reader.index
+            })
+        else { return false }
+        tables[valueAt: table][valueAt: place].remove(at: position)
+        readerCount -= 1
+        guard tables[valueAt: table][valueAt: place].isEmpty else { return false }
+        _ = remove(key, of: group)
+        return true
+    }
+
     /// Forgets a key, and hands out its readers.
     mutating func remove(_ key: Span<UInt8>, of group: GroupID) -> [SessionReference] {
         guard let table = tables.index(of: group), let readers = tables[valueAt: table].remove(key)

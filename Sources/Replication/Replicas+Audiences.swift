@@ -100,7 +100,7 @@ extension Replicas {
             chunk, from: address, isLeader: shards[shard].isLeader,
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
                 && shards[shard].raft.hasLease(now: now), now: now.boot,
-            rulesVersion: machine?.spreadRules.version ?? .max
+            rulesVersion: machine?.spreadRules.version ?? .max, machine: machine
         ) { key in
             // The entries of a sharded stream are in other shards.
             guard let machine else { return !hadShardedStreams }

@@ -95,6 +95,7 @@ extension StateMachine {
             if number == 0, ledger.hasOpenLoan { continue }
             run(&database.keyspace, .whole(number))
         }
+        if checksOwnership { ledger.arrivals.trim(now: now) }
         return step
     }
 

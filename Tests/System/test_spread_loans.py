@@ -14,6 +14,7 @@ from redis.backoff import NoBackoff
 from redis.crc import key_slot
 from redis.retry import Retry
 from test_spread import SETTINGS, client_of, configure, connect, key_counts, martlet, raw, spread
+from test_spread_database import A, B, C, await_invalidation, next_reply, tracking
 
 NAMES = [f"cache:{number}" for number in range(8)]
 TRANSFER = "redis.call('decr', ARGV[1]) return redis.call('incr', ARGV[2])"
@@ -146,6 +147,90 @@ def test_watch_sees_the_changes_of_every_shard(client):
             with pytest.raises(redis.WatchError) if changed else contextlib.nullcontext():
                 pipeline.incr("runs").execute()
     assert client.get("runs") == "1"
+
+
+@pytest.mark.parametrize("written", [None, "before", "after"])
+def test_watch_outlasts_a_move_and_still_sees_writes(nodes, client, written):
+    values = {f"new:{number}": 1 for number in range(8)}
+    client.mset(values)
+    for change in ("--add", "--remove"):
+        with contextlib.ExitStack() as stack:
+            watchers = []
+            for name, command, is_across in itertools.product(values, ("GET", "INCR"), (False, True)):
+                watchers.append(stack.enter_context(raw(nodes, len(watchers) % 3 + 1)))
+                for words in (("WATCH", name), ("MULTI",), (command, "home" if is_across else f"{{{name}}}")):
+                    watchers[-1].run(*words)
+            if written == "before":
+                client.mset(values)
+            spread(nodes, change, "new:")
+            if written == "after":
+                client.mset(values)
+            assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*-" if written else b"*1"}
+
+
+def test_a_move_aborts_no_transaction_of_a_key_with_one_writer(nodes, client):
+    client.mset({f"new:{number}": 0 for number in range(3000)})
+
+    def work(_):
+        with client.pipeline() as pipeline:
+            names = [f"new:{number}" for number in random.sample(range(3000), 20)]
+            pipeline.watch(*names)
+            pipeline.multi()
+            pipeline.incr(names[0]).execute()
+
+    with load(work, 1):
+        spread(nodes, "--add", "new:")
+    with load(work, 1):
+        spread(nodes, "--remove", "new:")
+
+
+def transact(connection, *requests):
+    for words in [("MULTI",), *requests, ("EXEC",)]:
+        connection.send(*words)
+        next_reply(connection)
+
+
+def invalidated_keys(client, reader):
+    """Those that precede a marker from each shard, once all loans have ended."""
+    markers, keys = {"marker", *(f"{{{key}}}" for key in (A, B, C))}, []
+    client.dbsize()
+    reader.send("MGET", *markers)
+    while markers:
+        if (reply := reader.reply()).startswith(b">"):
+            names = reply.decode().split()[5::2] or ["all"]
+            keys += [name for name in names if name not in markers]
+            markers -= set(names)
+        else:
+            client.mset(dict.fromkeys(markers, 1))
+    return sorted(keys)
+
+
+@pytest.mark.parametrize("options", ["", "BCAST"])
+def test_a_loan_invalidates_only_changed_keys_and_only_once(nodes, client, options):
+    client.mset({A: 1, B: 1})
+    with tracking(nodes, options) as (reader, _):
+        # These keep the feeds open, however long a loan takes.
+        reader.run("MGET", *(f"{{{key}}}other" for key in (A, B, C)))
+        transact(reader, ("MGET", A, B, C))
+        assert invalidated_keys(client, reader) == []
+        client.pipeline().incr(A).mget(B, C).execute()
+        assert invalidated_keys(client, reader) == [A]
+        client.mset({B: 1, C: 1})
+        assert invalidated_keys(client, reader) == sorted([B, C])
+
+
+def test_a_loan_respects_noloop_of_a_broadcast(nodes, client):
+    with tracking(nodes, "BCAST NOLOOP") as (reader, _):
+        transact(reader, ("INCR", A), ("INCR", B))
+        assert invalidated_keys(client, reader) == []
+
+
+def test_a_write_that_races_with_the_end_of_a_loan_invalidates(nodes, client):
+    for write in [("SET", A, 1), ("SET", A, 1), ("DEL", A)] * 10:
+        with tracking(nodes) as (reader, _):
+            transact(reader, ("MGET", A, B))
+            client.execute_command(*write)
+            await_invalidation(reader, A)
 
 
 def test_a_transaction_wakes_clients_on_other_shards(nodes, client):

@@ -356,9 +356,10 @@ extension LoopCore {
         }
         let database = services.connections[index].database
         let isSpread = services.cluster.spreads(database)
-        // An owner could hear of the reader too late. The home shard invalidates borrowed keys when their loan closes.
+        // An owner could hear of the reader too late. The home shard hands it over when the loan closes.
         let isAtHome = isSpread && !keys.isEmpty && runsAtHome(request, row, kind, of: index)
         for key in keys {
+            if isAtHome { openFeed(toOwnerOf: key, now: now) }
             let slot =
                 isAtHome ? SpreadRules.homeSlot : services.cluster.slot(of: key.span, in: database)
             guard let group = services.cluster.directory.shard(of: slot) else { continue }
@@ -378,6 +379,15 @@ extension LoopCore {
         }
         if subscribers.feeds.hasUnsent { sendWishes(now: now) }
         return nil
+    }
+
+    /// Prepares the handover of a borrowed key's readers. Without the feed, the key is invalidated instead.
+    private mutating func openFeed(toOwnerOf key: [UInt8], now: Moment) {
+        let slot = services.cluster.spreadRules.slot(of: key.span)
+        guard slot != SpreadRules.homeSlot, let group = services.cluster.directory.shard(of: slot)
+        else { return }
+        subscribers.feeds.need(group, now: now.boot)
+        subscribers.aim(group, at: target(of: group, now: now), now: now.boot, using: &services)
     }
 
     private func runsAtHome(

@@ -177,10 +177,11 @@ package struct Audience {
     ///   - hasLease: Whether no other replica can lead.
     ///   - now: The time.
     ///   - rulesVersion: That of the shard's spread rules.
+    ///   - machine: Its state, unless a worker thread has it.
     ///   - canTrack: Whether all changes of what a key stands for are made in this shard.
     package mutating func receive(
         _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool, now: Instant,
-        rulesVersion: UInt64 = 0, canTrack: (Span<UInt8>) -> Bool
+        rulesVersion: UInt64 = 0, machine: StateMachine? = nil, canTrack: (Span<UInt8>) -> Bool
     ) {
         if chunk.isPresence { return returning.expect(address.origin, now: now) }
         // A former leader keeps its listeners until its term's last messages are applied and counted.
@@ -219,6 +220,10 @@ package struct Audience {
                 record.number > 0 && record.number < rulesVersion || !canTrack(name)
             {
                 listeners[index].feed.add(.changed, name: name, text: Span())
+            } else if record.kind == .track, let notice = LoanNotice(bytes.extracting(record.text)),
+                machine?.confirms(notice, of: name) != true
+            {
+                listeners[index].feed.add(.changed, LoanNotice.stale, of: name)
             } else if mustHold(record, of: index, hasLease: hasLease) {
                 listeners[index].held.append((Array(records[first..<offset]), nil))
             } else {
@@ -438,6 +443,15 @@ package struct Audience {
             }
         }
         changedKeys.removeAll()
+    }
+
+    /// Tells the loops that track a key that its loan has ended.
+    mutating func tell(_ notice: LoanNotice, of key: [UInt8]) {
+        for index in listeners.indices {
+            guard let place = listeners[index].trackedKeys.index(of: key.span) else { continue }
+            if notice == .stale { listeners[index].trackedKeys.remove(at: place) }
+            listeners[index].feed.add(.changed, notice, of: key.span)
+        }
     }
 
     /// All keys of a database are gone.

@@ -48,6 +48,7 @@ package struct FeedRecord {
         /// To be answered by ``synced``.
         case sync = 3
         /// The loop wants to hear once that the key `name` has changed. For a spread key, `number` is the version of the loop's rules.
+        /// If `text` is a ``LoanNotice``, the key was read in that loan.
         case track = 4
         case untrack = 5
         case leave = 6
@@ -75,6 +76,7 @@ package struct FeedRecord {
         /// A message of the channel `name`, whose ``TopicKind`` is `detail`, may be lost.
         case doubt = 20
         /// The key `name` of the database `detail` has changed. `number` is the writer, if it is one of the loop.
+        /// `text` may be a ``LoanNotice``, which then takes the place of the change.
         case changed = 21
         /// All keys of the database `detail` are gone.
         case flushed = 22
@@ -171,6 +173,11 @@ package struct FeedEnd {
         _ kind: FeedRecord.Kind, detail: UInt8 = 0, number: UInt64 = 0, name: [UInt8] = []
     ) {
         add(kind, detail: detail, number: number, name: name.span, text: Span())
+    }
+
+    package mutating func add(_ kind: FeedRecord.Kind, _ notice: LoanNotice, of key: Span<UInt8>) {
+        let text = notice.text
+        add(kind, detail: DatabaseID.whole(0).rawValue, name: key, text: text.span)
     }
 
     var hasUnsent: Bool { !unsent.isEmpty }

@@ -11,6 +11,7 @@ package struct HeldNotifications {
     private var events: [KeyEvents.Event] = []
     private var changes = KeyChanges()
     private var changeCount = 0
+    private var loanNotices: [(key: [UInt8], notice: LoanNotice)] = []
 
     /// A position for ``dropEvents(from:)``.
     var eventCount: Int { events.count }
@@ -24,6 +25,11 @@ package struct HeldNotifications {
     package mutating func add(_ more: KeyChanges) {
         more.forEach { _, _ in changeCount += 1 }
         if changeCount <= Self.limit { changes.append(more) }
+    }
+
+    mutating func add(loanNotices more: [(key: [UInt8], notice: LoanNotice)]) {
+        changeCount += more.count
+        if changeCount <= Self.limit { loanNotices += more }
     }
 
     /// Forgets the events of an aborted script. Its invalidations are harmless.
@@ -42,6 +48,7 @@ package struct HeldNotifications {
             audience.tellFlush(of: database)
         } else {
             audience.note(changes, in: database)
+            for (key, notice) in loanNotices { audience.tell(notice, of: key) }
         }
         self = HeldNotifications()
     }

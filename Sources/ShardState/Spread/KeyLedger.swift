@@ -26,15 +26,15 @@ package struct KeyLedger {
         let loan: UInt64
         let source: Source
         var state = State.open
-        /// The value's version at its owner, and the owner's log index.
-        let ownerVersion: UInt32
-        let ownerIndex: UInt64
+        let atOwner: ForeignVersion
         /// Its version here for as long as it is unchanged.
         let version: UInt32
         /// Milliseconds by which the home shard's clock was ahead of the owner's.
         let shift: Int64
         /// Whether clients are blocked on the key at its owner. They keep their turn for a lock.
         let hasWaiters: Bool
+        /// From the owner's ``KeyArrivals``: the value's version here, before it moved.
+        let origin: ForeignVersion?
     }
 
     /// A loan's ID is its epoch, followed by a number of so many bits.
@@ -48,6 +48,7 @@ package struct KeyLedger {
     private(set) var epoch: UInt64 = 0
     /// How many keys were ever borrowed.
     package private(set) var takenCount: UInt64 = 0
+    var arrivals = KeyArrivals()
 
     init() {}
 
@@ -104,7 +105,7 @@ package struct KeyLedger {
     /// Moves the keys of a split's child into its ledger.
     mutating func split(off upper: ServedSlots) -> Self {
         var child = Self()
-        (child.floor, child.lent) = (floor, lent)
+        (child.floor, child.lent, child.arrivals) = (floor, lent, arrivals)
         child.lent.removeAll { !upper.serves(SlotID(key: $0.name.span)) }
         lent.removeAll { upper.serves(SlotID(key: $0.name.span)) }
         return child
@@ -143,6 +144,7 @@ package struct KeyLedger {
     // MARK: Format
 
     private static var waitersBit: UInt8 { 0x80 }
+    private static var originBit: UInt8 { 0x40 }
 
     var stateHash: UInt64 {
         var bytes: [UInt8] = []
@@ -160,16 +162,17 @@ package struct KeyLedger {
         bytes.append(littleEndian: UInt32(borrowed.count))
         for item in borrowed.items {
             bytes.append(sized: item.name)
-            bytes += [
-                item.value.source.rawValue | (item.value.hasWaiters ? Self.waitersBit : 0),
-                item.value.state.rawValue,
-            ]
+            var flags = item.value.source.rawValue
+            if item.value.hasWaiters { flags |= Self.waitersBit }
+            if item.value.origin != nil { flags |= Self.originBit }
+            bytes += [flags, item.value.state.rawValue]
             bytes.append(littleEndian: item.value.loan)
-            bytes.append(littleEndian: item.value.ownerVersion)
-            bytes.append(littleEndian: item.value.ownerIndex)
+            item.value.atOwner.encode(into: &bytes)
             bytes.append(littleEndian: item.value.version)
             bytes.append(littleEndian: item.value.shift)
+            item.value.origin?.encode(into: &bytes)
         }
+        arrivals.encode(into: &bytes)
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -183,17 +186,19 @@ package struct KeyLedger {
         for _ in 0..<(try reader.read(UInt32.self, "count of borrowed keys")) {
             let key = try reader.readSized("key")
             let flags = try reader.read(UInt8.self, "source")
-            guard let source = Borrowed.Source(rawValue: flags & ~Self.waitersBit),
+            guard
+                let source = Borrowed.Source(rawValue: flags & ~(Self.waitersBit | Self.originBit)),
                 let state = Borrowed.State(rawValue: try reader.read(UInt8.self, "state"))
             else { throw DecodingFailure(what: "borrowed key", offset: reader.offset) }
             let record = Borrowed(
                 loan: try reader.read(UInt64.self, "loan"), source: source, state: state,
-                ownerVersion: try reader.read(UInt32.self, "version"),
-                ownerIndex: try reader.read(UInt64.self, "index"),
+                atOwner: try ForeignVersion(reading: &reader),
                 version: try reader.read(UInt32.self, "version"),
                 shift: try reader.read(Int64.self, "shift"),
-                hasWaiters: flags & Self.waitersBit != 0)
+                hasWaiters: flags & Self.waitersBit != 0,
+                origin: flags & Self.originBit == 0 ? nil : try ForeignVersion(reading: &reader))
             borrowed.insert(key.span, record)
         }
+        arrivals = try KeyArrivals(reading: &reader)
     }
 }

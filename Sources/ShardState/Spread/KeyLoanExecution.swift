@@ -12,6 +12,7 @@ struct KeyLoanExecution {
     private let loan: KeyLoanRequest
     private let machine: StateMachine
     private let database: NumberedDatabase
+    private let index: UInt64
 
     static func run(
         _ step: KeyLoanStep, _ request: borrowing Request, on machine: StateMachine,
@@ -27,7 +28,9 @@ struct KeyLoanExecution {
         let work = request.bytes.count + keyCount * workOfKey
         try context.willWork(work)
         context.report.work += work
-        let execution = Self(loan: loan, machine: machine, database: machine.numberedDatabases[0])
+        let execution = Self(
+            loan: loan, machine: machine, database: machine.numberedDatabases[0],
+            index: context.index)
         switch step {
         case .begin: return execution.begin(now: context.now).encoded
         case .room: break
@@ -62,15 +65,22 @@ struct KeyLoanExecution {
         try checkSlots()
         machine.ledger.refuseLoans(through: loan.id)
         machine.lastToken = max(machine.lastToken, parcel.lastToken)
-        database.keyspace.version = UInt32(truncatingIfNeeded: context.index)
-        var changed: [[UInt8]] = []
+        var changed: [(key: [UInt8], notice: LoanNotice)] = []
+        var arrivals: [KeyArrivals.Arrival] = []
         for (key, item) in zip(loan.names, parcel.items)
         where machine.ledger.isLent(key.span, for: loan.id) {
             release(key)
             if item.isUnchanged { continue }
+            // An arrival must differ from a write of this entry, such as that of a client it wakes. The key was absent and frozen before.
+            let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
+            database.keyspace.version = version
             store(item, as: key, now: context.now)
-            changed.append(key)
+            changed.append((key, .stale))
+            if let origin = item.origin {
+                arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: origin))
+            }
         }
+        machine.ledger.arrivals.add(arrivals, last: index, now: context.now)
         announce(changed)
     }
 
@@ -119,8 +129,9 @@ struct KeyLoanExecution {
                 key.span,
                 KeyLedger.Borrowed(
                     loan: loan.id, source: !item.value.isEmpty ? .owner : isHere ? .home : .neither,
-                    ownerVersion: item.version, ownerIndex: parcel.index, version: version,
-                    shift: item.shift, hasWaiters: item.hasWaiters))
+                    atOwner: ForeignVersion(version: item.version, index: parcel.index),
+                    version: version,
+                    shift: item.shift, hasWaiters: item.hasWaiters, origin: item.origin))
         }
     }
 
@@ -133,6 +144,8 @@ struct KeyLoanExecution {
                 && database.keyspace.transferredByteCount(at: locate($0, now: now))
                     > KeyLoanRequest.byteLimit
         }.map { SlotID(key: $0.span) }
+        var closed: [(key: [UInt8], notice: LoanNotice)] = []
+        var arrivals: [KeyArrivals.Arrival] = []
         for key in keys {
             guard let record = machine.ledger.record(of: key.span), record.state == .open else {
                 continue
@@ -152,9 +165,20 @@ struct KeyLoanExecution {
                 ? version == record.version && !place.hasEnded : version == nil
             machine.ledger.close(key.span, as: stays ? .stays : isUnchanged ? .unchanged : .changed)
             database.keyspace.suspendExpiry(of: key.span)
+            closed.append((key, isUnchanged ? notice(ofUnchanged: key, record) : .stale))
+            if stays, isUnchanged, record.source == .owner {
+                arrivals.append(
+                    KeyArrivals.Arrival(key: key, version: record.version, origin: record.atOwner))
+            }
         }
-        announce(keys)
+        machine.ledger.arrivals.add(arrivals, last: index, now: now)
+        announce(closed)
         return stuckSlots.isEmpty
+    }
+
+    private func notice(ofUnchanged key: [UInt8], _ record: KeyLedger.Borrowed) -> LoanNotice {
+        guard case .spread = machine.spreadRules.placement(of: key.span) else { return .stale }
+        return .unchanged(version: record.source == .owner ? record.atOwner.version : nil)
     }
 
     /// Whether it is a stream that was borrowed alone, before the move began. The scan brings it home later.
@@ -217,6 +241,7 @@ struct KeyLoanExecution {
             let place = locate(loan.names[position], now: context.now)
             guard let version = database.keyspace.storedVersion(at: place) else { continue }
             parcel.items[position].version = version
+            parcel.items[position].origin = origin(of: loan.names[position], version: version)
             parcel.items[position].value = database.keyspace.encodeForTransfer(at: place)
             // A key that is only read through loans must not look unused.
             if place.isPresent {
@@ -224,6 +249,14 @@ struct KeyLoanExecution {
             }
         }
         return parcel
+    }
+
+    private func origin(of key: [UInt8], version: UInt32) -> ForeignVersion? {
+        guard machine.isHome else {
+            return machine.ledger.arrivals.origin(of: key.span, version: version, last: index)
+        }
+        return machine.ledger.record(of: key.span)?.source == .home
+            ? ForeignVersion(version: version, index: index) : nil
     }
 
     private func outgoingItem(of key: [UInt8]) throws(CommandError) -> (
@@ -319,13 +352,11 @@ struct KeyLoanExecution {
         machine.noteShardedStreams(in: SpreadRules.database)
     }
 
-    /// Wakes the clients that are blocked on the keys, and invalidates those that track them.
-    private func announce(_ keys: [[UInt8]]) {
-        guard machine.isHeard else { return }
-        var changes = KeyChanges()
-        for key in keys { changes.append(.value, of: key.span) }
-        if machine.hasWaiters { database.keyspace.changes.append(changes) }
-        if machine.interest.wantsKeys { machine.heldNotifications.add(changes) }
+    /// Wakes the clients that are blocked on the keys, and notifies those that track them.
+    private func announce(_ notices: [(key: [UInt8], notice: LoanNotice)]) {
+        if machine.interest.wantsKeys { machine.heldNotifications.add(loanNotices: notices) }
+        guard machine.hasWaiters else { return }
+        for (key, _) in notices { database.keyspace.changes.append(.value, of: key.span) }
     }
 
     private static func refusal(_ cause: String) -> CommandError {

@@ -12,6 +12,8 @@ package struct KeyParcel {
         var value: [UInt8] = []
         /// Whether clients are blocked on the key at its owner.
         var hasWaiters = false
+        /// The value's version on the home shard, if it is moving away from there or recently has.
+        var origin: ForeignVersion?
     }
 
     /// The sender's log index, clock and last fencing token.
@@ -39,7 +41,8 @@ package struct KeyParcel {
                     isUnchanged: flags & 1 != 0,
                     version: try reader.read(UInt32.self, "version"),
                     shift: try reader.read(Int64.self, "shift"),
-                    value: try reader.readSized("value"), hasWaiters: flags & 2 != 0))
+                    value: try reader.readSized("value"), hasWaiters: flags & 2 != 0,
+                    origin: flags & 4 == 0 ? nil : try ForeignVersion(reading: &reader)))
         }
     }
 
@@ -51,10 +54,12 @@ package struct KeyParcel {
         bytes.append(littleEndian: lastToken)
         bytes.append(littleEndian: Int64(totalByteCount))
         for item in items {
-            bytes.append((item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0))
+            let flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0)
+            bytes.append(item.origin == nil ? flags : flags | 4)
             bytes.append(littleEndian: item.version)
             bytes.append(littleEndian: item.shift)
             bytes.append(sized: item.value)
+            item.origin?.encode(into: &bytes)
         }
         return bytes
     }

@@ -6,7 +6,7 @@ import RESP
 import Topology
 
 /// `WATCH` in a database 0 that has rules. A key's version belongs to the log of the home shard or to that of its owner, and
-/// can be compared only with an index of the same log.
+/// can be compared only with an index of the same log. ``KeyArrivals`` has the other version of a key that has moved.
 package enum SpreadWatch {
     private enum Presence: UInt8 {
         case absent = 0
@@ -27,7 +27,8 @@ package enum SpreadWatch {
         for position in 2..<request.count {
             let key = request[position]
             let isPresent = database.keyspace.locate(key, now: context.now).isPresent
-            answer.append(littleEndian: ownersRecord(of: key, machine)?.ownerIndex ?? context.index)
+            answer.append(
+                littleEndian: ownersRecord(of: key, machine)?.atOwner.index ?? context.index)
             answer.append((isPresent ? side(of: key, machine) : .absent).rawValue)
         }
         reply.bulk(answer)
@@ -65,16 +66,25 @@ package enum SpreadWatch {
         )
         let place = context.locate(key, in: database.keyspace)
         guard place.isPresent else { return word[8] != Presence.absent.rawValue }
-        guard word[8] == side(of: key, machine).rawValue else { return true }
-        guard let record = ownersRecord(of: key, machine) else {
-            return database.keyspace.mayHaveChanged(
-                at: place, after: index, through: context.index + 1)
+        guard word[8] != Presence.absent.rawValue, !database.keyspace.hasChangedUnseen(at: place),
+            let version = database.keyspace.storedVersion(at: place)
+        else { return true }
+        if let record = ownersRecord(of: key, machine) {
+            guard version == record.version else { return true }
+            guard word[8] == Presence.atOwner.rawValue else {
+                return record.origin?.mayHaveChanged(after: index) ?? true
+            }
+            return machine.fault != .watchIgnoresOwner
+                && record.atOwner.mayHaveChanged(after: index)
         }
-        if database.keyspace.hasChangedUnseen(at: place) { return true }
-        return database.keyspace.storedVersion(at: place) != record.version
-            || machine.fault != .watchIgnoresOwner
-                && Keyspace.mayHaveChanged(
-                    record.ownerVersion, after: index, through: record.ownerIndex + 1)
+        // Shards never merge, so a key of the home shard's own slots has always been in its log.
+        if word[8] == side(of: key, machine).rawValue
+            || machine.isHome && machine.slots.serves(SlotID(key: key))
+        {
+            return Keyspace.mayHaveChanged(version, after: index, through: context.index + 1)
+        }
+        let origin = machine.ledger.arrivals.origin(of: key, version: version, last: context.index)
+        return origin?.mayHaveChanged(after: index) ?? true
     }
 
     private static func ownersRecord(of key: Span<UInt8>, _ machine: StateMachine) -> KeyLedger

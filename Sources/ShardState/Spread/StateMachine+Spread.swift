@@ -38,6 +38,14 @@ extension StateMachine {
         }
     }
 
+    /// Whether this shard owns a key, and has it as the home shard's notice describes.
+    package func confirms(_ notice: LoanNotice, of key: Span<UInt8>) -> Bool {
+        guard isReady, owns(spreadRules.placement(of: key)) else { return false }
+        let database = numberedDatabases[0]
+        let version = database.keyspace.storedVersion(at: database.keyspace.locate(key, now: .min))
+        return notice == .unchanged(version: version)
+    }
+
     /// Applies logged rules, and returns whether they were new.
     package func adopt(_ rules: SpreadRules) -> Bool {
         guard rules.version > spreadRules.version else { return false }
