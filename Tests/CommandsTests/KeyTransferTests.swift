@@ -65,6 +65,21 @@ import Testing
         #expect(target.hash == later.hash)
     }
 
+    @Test("a shift doesn't change when a rate limit frees up", arguments: [-23, -1, 1, 15, 1234])
+    func rateLimit(shift: Int) throws {
+        var source = CommandRunner(after: ["RATE.LIMIT k 5 1000"])
+        var target = CommandRunner(after: [], delay: Int64(shift))
+        try target.receive(source.encoded, shift: Int64(shift))
+        for _ in 0..<40 {
+            source.pass(70)
+            target.pass(70)
+            let (expected, reply) = (
+                source.run("RATE.LIMIT k 5 1000"), target.run("RATE.LIMIT k 5 1000")
+            )
+            #expect(reply == expected)
+        }
+    }
+
     @Test("an expired value stays expired under a slower clock", arguments: timed.indices)
     func expired(index: Int) throws {
         var source = CommandRunner(after: Self.timed[index])

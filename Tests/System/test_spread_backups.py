@@ -3,6 +3,7 @@ import collections
 import concurrent.futures
 import contextlib
 import datetime
+import itertools
 import os
 import re
 import shutil
@@ -135,6 +136,23 @@ def single(single_node: harness.LocalCluster) -> harness.LocalCluster:
     """A relay reaches only leaders, and these never change."""
     client_of(single_node).flushdb()
     return single_node
+
+
+def test_a_borrowed_rate_limit_frees_up_exactly_when_its_key_expires(nodes: harness.LocalCluster) -> None:
+    client = client_of(nodes)
+    keys = (f"cache:limit:{number}" for number in itertools.count())
+
+    def is_shifted(key: str) -> bool:
+        take = ("RATE.LIMIT", key, 9, 3_600_000, "COST", 1)
+        look = (*take[:-1], 0)
+        client.execute_command(*take)
+        deadline = client.pexpiretime(key)
+        borrowed = client.pipeline().pttl(key).execute_command(*look).pexpiretime(key).execute_command(*take).set("home", 1).execute()
+        returned = client.pipeline().pttl(key).execute_command(*look).delete(key).execute()
+        assert borrowed[0] == borrowed[1][3] and returned[0] == returned[1][3]
+        return borrowed[2] != deadline
+
+    wait_until(lambda: is_shifted(next(keys)), 60, "the shards' clocks have drifted apart")
 
 
 def test_recovery_under_transfers_a_move_and_clock_skew(nodes: harness.LocalCluster, bank: Bank, tmp_path: Path) -> None:

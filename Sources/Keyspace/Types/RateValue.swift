@@ -8,6 +8,7 @@ import Primitives
 /// As a key's value, in short numbers: for each limit, the one with the shortest period first, its period in
 /// milliseconds, how many buckets it has, and for each of these its number, less that of the one before it, and what
 /// was taken. A limit with one bucket takes about ten bytes.
+/// A limit with a phase begins with 0 and that phase. Only a transfer between shards gives it one, from feature version 15 on.
 package struct RateValue: Equatable, Sendable {
     /// A limit's period and what may be taken in it are at most this, as all durations are.
     package static let greatestNumber: Int64 = 1 << 53
@@ -21,12 +22,14 @@ package struct RateValue: Equatable, Sendable {
         var number: Int64
         /// Above 0.
         var amount: Int64
+        /// By how many milliseconds all buckets of its limit begin later; less than their width.
+        var phase: Int64
 
         /// How many milliseconds a bucket has: nothing counts longer than a 64th of the period too long.
         static func milliseconds(ofPeriod period: Int64) -> Int64 { period / 64 + 1 }
 
         /// From when on what was taken is free again, in milliseconds since the epoch.
-        var end: Int64 { (number + 1) * Self.milliseconds(ofPeriod: period) - 1 + period }
+        var end: Int64 { (number + 1) * Self.milliseconds(ofPeriod: period) - 1 + period + phase }
     }
 
     /// Those of all limits, by their periods, and the oldest of each first.
@@ -44,8 +47,16 @@ package struct RateValue: Equatable, Sendable {
     init?(reading bytes: Span<UInt8>) {
         var offset = 0
         while offset < bytes.count {
+            var phase: Int64 = 0
+            if bytes[offset] == 0 {
+                offset += 1
+                guard let number = Self.readNumber(bytes, at: &offset), number > 0 else {
+                    return nil
+                }
+                phase = number
+            }
             guard let period = Self.readNumber(bytes, at: &offset), period <= Self.greatestNumber,
-                period > buckets.last?.period ?? 0,
+                period > buckets.last?.period ?? 0, phase < Bucket.milliseconds(ofPeriod: period),
                 let count = Self.readNumber(bytes, at: &offset), 1...Self.bucketCount ~= count
             else { return nil }
             let first = buckets.count
@@ -59,7 +70,7 @@ package struct RateValue: Equatable, Sendable {
                     1...Self.greatestNumber ~= amount
                 else { return nil }
                 number += step
-                buckets.append(Bucket(period: period, number: number, amount: amount))
+                buckets.append(Bucket(period: period, number: number, amount: amount, phase: phase))
             }
             guard number < Int64.max / 4 / Bucket.milliseconds(ofPeriod: period),
                 number - buckets[first].number < Self.bucketCount
@@ -85,6 +96,10 @@ package struct RateValue: Equatable, Sendable {
         while index < buckets.count {
             let bucket = buckets[index]
             if index == 0 || buckets[index - 1].period != bucket.period {
+                if bucket.phase > 0 {
+                    bytes.append(0)
+                    bytes.append(short: UInt64(bucket.phase))
+                }
                 bytes.append(short: UInt64(bucket.period))
                 bytes.append(short: UInt64(buckets.count { $0.period == bucket.period }))
                 number = 0
@@ -101,6 +116,9 @@ package struct RateValue: Equatable, Sendable {
 
     /// Whether nothing was taken of any limit.
     package var isEmpty: Bool { buckets.isEmpty }
+
+    /// Whether the encoding needs feature version 15.
+    var hasPhase: Bool { buckets.contains { $0.phase > 0 } }
 
     /// Of how many limits something was taken.
     package var limitCount: Int {
@@ -150,25 +168,30 @@ package struct RateValue: Equatable, Sendable {
         buckets.removeAll { $0.end <= now }
         guard amount > 0 else { return giveBack(-amount, ofPeriod: period) }
         let next = buckets.firstIndex { $0.period > period } ?? buckets.count
-        let number = now / Bucket.milliseconds(ofPeriod: period)
+        let hasBuckets = next > 0 && buckets[next - 1].period == period
+        let phase = hasBuckets ? buckets[next - 1].phase : 0
+        let number = (now - phase) / Bucket.milliseconds(ofPeriod: period)
         // The clock may be behind what another shard has written.
-        if next > 0, buckets[next - 1].period == period, buckets[next - 1].number >= number {
+        if hasBuckets, buckets[next - 1].number >= number {
             buckets[next - 1].amount += amount
         } else {
-            buckets.insert(Bucket(period: period, number: number, amount: amount), at: next)
+            buckets.insert(
+                Bucket(period: period, number: number, amount: amount, phase: phase), at: next)
         }
     }
 
-    /// Moves each limit by whole buckets; `nil` if one would leave the valid range.
+    /// Moves all times exactly; `nil` if one would leave the valid range.
     ///
-    /// Rounds toward zero, so that the opposite shift restores the value. Rounding up would add a bucket with every round trip.
+    /// Rounding down to whole buckets would free a limit early, and rounding up would add a bucket with every loan.
     func shifted(by milliseconds: Int64) -> RateValue? {
         var result = self
         for (index, bucket) in buckets.enumerated() {
             let width = Bucket.milliseconds(ofPeriod: bucket.period)
-            let (number, overflows) = bucket.number.addingReportingOverflow(milliseconds / width)
-            guard !overflows, number >= 0, number < Int64.max / 4 / width else { return nil }
-            result.buckets[index].number = number
+            let (start, overflows) = (bucket.number * width + bucket.phase).addingReportingOverflow(
+                milliseconds)
+            guard !overflows, start >= 0, start / width < Int64.max / 4 / width else { return nil }
+            result.buckets[index].number = start / width
+            result.buckets[index].phase = start % width
         }
         return result
     }

@@ -167,7 +167,14 @@ extension SnapshotDecoder {
         keyspace.addStream(key, at: &place)
         if deadline != Keyspace.noDeadline { keyspace.setDeadline(deadline, at: &place) }
         let stream = keyspace.findStream(at: place)
-        return (stream, try StreamFilling(head, &keyspace[stream], isFromClient: isFromClient))
+        let filling = try StreamFilling(head, &keyspace[stream], isFromClient: isFromClient)
+        guard level < ApplyLevel.spreadRules else { return (stream, filling) }
+        for group in 0..<keyspace[stream].groupCount where keyspace[stream][group: group].isQueue {
+            guard !keyspace[stream][group: group].queue.value.deliveries.hasPhase else {
+                throw Self.movedRateFailure(at: 0)
+            }
+        }
+        return (stream, filling)
     }
 
     private mutating func decodeElements(

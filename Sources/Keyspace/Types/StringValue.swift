@@ -73,9 +73,19 @@ extension SnapshotDecoder {
         _ value: Span<UInt8>, of type: ValueType, _ mark: CacheMark?, at offset: Int
     ) throws(DecodingFailure) {
         guard type.mayHold(value) else { throw DecodingFailure(what: type.name, offset: offset) }
+        if type == .rate, level < ApplyLevel.spreadRules, RateValue(value).hasPhase {
+            throw Self.movedRateFailure(at: offset)
+        }
         guard !isFromClient || type.greatestToken(in: value, mark) <= Self.greatestToken else {
             throw DecodingFailure(what: "token", offset: offset)
         }
+    }
+
+    /// Below that level, a replica of an earlier release would refuse the value.
+    static func movedRateFailure(at offset: Int) -> DecodingFailure {
+        DecodingFailure(
+            what: "rate limit (a moved one needs a cluster of level \(ApplyLevel.spreadRules))",
+            offset: offset)
     }
 
     /// So many are left that no shard can give out all of them.
