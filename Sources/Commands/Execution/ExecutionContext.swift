@@ -37,6 +37,8 @@ package struct ExecutionContext: Sendable {
     package var isInScript = false
     /// Whether all replicas keep the command's reply: after `ONCE`.
     package var isReplyKept = false
+    /// Whether the shard has ever had spread rules, so that a value of database 0 may have times of another shard's clock.
+    package var hasHadRules = false
     package var streamNodeSize = StreamNodeSize.standard
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.

@@ -47,7 +47,7 @@ extension StreamCommands {
         // As in `XADD`, a spread key's last ID may come from a shard whose clock is ahead.
         let last = Int64(clamping: keyspace[stream].lastID.milliseconds)
         let isSkewed =
-            context.level >= ApplyLevel.spreadRules && context.database == .whole(0)
+            context.hasHadRules && context.database == .whole(0)
             && context.now..<context.now + 60_000 ~= last
         let id = try repeatEntry(
             request, options, in: &keyspace[stream], now: isSkewed ? last : context.now)

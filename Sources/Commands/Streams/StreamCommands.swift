@@ -53,7 +53,7 @@ enum StreamCommands {
             var due = context.fault == .delayCutShort ? max(now + 1, time - 1000) : time
             // The other partitions' clocks may have taken its last ID ahead of this one's, and so may another shard's for a spread key.
             if stream.partition != nil
-                || context.level >= ApplyLevel.spreadRules && context.database == .whole(0)
+                || context.hasHadRules && context.database == .whole(0)
                     && stream.lastID.milliseconds < now + 60_000
             {
                 due = max(due, Int64(clamping: stream.lastID.milliseconds &+ 1))

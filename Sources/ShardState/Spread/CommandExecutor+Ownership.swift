@@ -14,6 +14,7 @@ extension CommandExecutor {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext
     ) throws(CommandError) -> Bool {
+        context.hasHadRules = true
         guard !isPlainlyOwned(row, request, on: machine, in: context.database) else { return false }
         let ownership = KeyOwnership(
             request, row: row, at: context.slot, isInScript: context.isInScript, on: machine, self)
