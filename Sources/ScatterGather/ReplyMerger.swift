@@ -49,6 +49,16 @@ package enum ReplyMerger {
 
     /// The step that follows from the output of the round's carrier at `position`.
     func step(after output: [UInt8], from position: Int, now: Instant) -> PartitionStep {
+        let replies = Self.decode(output)
+        switch self {
+        case .step(.ask(_, let then)): return then(replies, now.wholeMilliseconds)
+        case .step(.awaitOne(_, let then)):
+            return then(position, replies.first ?? .null, now.wholeMilliseconds)
+        default: preconditionFailure("\(self) has no continuation")
+        }
+    }
+
+    static func decode(_ output: [UInt8]) -> [Reply] {
         var replies: [Reply] = []
         var offset = 0
         while offset < output.count {
@@ -57,12 +67,7 @@ package enum ReplyMerger {
             }
             replies.append(reply)
         }
-        switch self {
-        case .step(.ask(_, let then)): return then(replies, now.wholeMilliseconds)
-        case .step(.awaitOne(_, let then)):
-            return then(position, replies.first ?? .null, now.wholeMilliseconds)
-        default: preconditionFailure("\(self) has no continuation")
-        }
+        return replies
     }
 
     func write(_ replies: SubrequestReplies, into writer: inout ReplyWriter) {

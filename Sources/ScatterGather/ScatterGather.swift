@@ -230,6 +230,7 @@ package struct ScatterGather: ~Copyable {
             case .ask(let plan): return scatter(plan, for: fanOut, now: now, using: &services)
             case .answer(let merger, let results):
                 fanOut.answer(using: &services) { merger.write(results, into: &$0) }
+            case .finish(let step): return take(step, for: fanOut, now: now, using: &services)
             case .fail(let error): fanOut.answer(using: &services) { $0.error(error) }
             case nil:
                 if let plan = fanOut.planAfterShardSplit(using: &services) {

@@ -168,7 +168,7 @@ extension ClusterView {
                     "ERR the database's shard has only one slot: DEL its sharded streams before FLUSHDB"
                 ))
         }
-        return .flush(
+        return PartitionFlush.begin(
             home: SlotID(slot), after: shardSlots.filter { directory.shard(of: $0) != home })
     }
 

@@ -14,6 +14,8 @@ package struct SpreadSweep {
         case ask(ScatterPlan)
         case answer(ReplyMerger, SubrequestReplies)
         case fail(String)
+        /// The rest of a flush, which needs no hold.
+        case finish(PartitionStep)
     }
 
     private enum Phase {
@@ -21,6 +23,8 @@ package struct SpreadSweep {
         /// Only for `SCAN`: asks for the shards' sizes.
         case measuring
         case running
+        /// Only for a flush: asks for the sharded streams that remain (``PartitionFlush``).
+        case listing
         case releasing(ReplyMerger, SubrequestReplies)
     }
 
@@ -78,19 +82,26 @@ package struct SpreadSweep {
                 plan.add(words + [Array("COUNT".utf8), Array(String(count).utf8)], at: shard)
             }
             return .ask(plan.reusingCarrier())
-        case .measuring, .running:
+        case .running where hasFlushed && error == nil:
+            phase = .listing
+            let listings = shards.map { PartitionFlush.listing(at: $0.slot) }
+            return .ask(
+                ScatterPlan(listings, in: SpreadRules.database, .concatenation).reusingCarrier())
+        case .measuring, .running, .listing:
             phase = .releasing(merger, replies)
             return .ask(hold(milliseconds: 0))
         case .releasing(let merger, let results):
             let errors = results.errors
             if let lasting = errors.first(where: { !Self.isTransient($0) }) {
+                if hasFlushed, case .concatenation = merger { return fail(lasting) }
                 return attemptCount == 1 ? .answer(merger, results) : fail(lasting)
             }
             if let error { return fail(error) }
             if errors.isEmpty, replies.string == token,
                 shards.count == services.cluster.shardSlots.count
             {
-                return .answer(merger, results)
+                guard hasFlushed else { return .answer(merger, results) }
+                return .finish(PartitionFlush.deleteStreams(in: ReplyMerger.decode(results.output)))
             }
             holdMilliseconds = 2 * max(holdMilliseconds, now.milliseconds(since: heldAt))
             return startAgain()

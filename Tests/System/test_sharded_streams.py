@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import datetime
+import itertools
 import json
 import pathlib
 import re
@@ -141,6 +142,77 @@ def test_refusals_leave_the_stream_intact(nodes: LocalCluster) -> None:
                 assert cause in raw.run("MULTI") + raw.run(*command.split()) + raw.run("EXEC"), command
             assert b"syntax" in raw.run("FLUSHDB", "NOW")
     assert client_of(nodes).xrange("events") == entries and client_of(nodes).dbsize() == 3
+
+
+def test_a_refused_flushall_clears_no_database(nodes: LocalCluster) -> None:
+    client, other = client_of(nodes, db=2), client_of(nodes, db=3)
+    entries = fill(client)
+    other.set("key", 1)
+    replies = client.pipeline().set("a", 1).flushall().get("a").flushall().info("server").execute(raise_on_error=False)
+    assert ["sharded stream" in str(reply) for reply in replies] == [False, True, False, True, False]
+    assert replies[2] == "1" and "redis_version" in replies[4]
+    assert other.get("key") == "1" and client.xrange("events") == entries
+    assert other.pipeline().lpop("key").flushall().execute(raise_on_error=False)[1] is True
+    await_keys(nodes, [0, 0, 0, 0])
+
+
+@pytest.mark.parametrize("is_spread", [False, True])
+def test_a_stream_created_during_a_flush_is_whole_or_gone(is_spread: bool) -> None:
+    with harness.cluster(3, (*SETTINGS, "cluster.shards=4")) as nodes, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for number in (1, 2, 3):
+            nodes.wait_leads(number)
+        if is_spread:
+            martlet("spread", connect(nodes), "--add", "log:")
+        home = pipelines.leader_of(nodes)
+        paused, live = {1, 2, 3} - {home}
+        client, writer = client_of(nodes, home), client_of(nodes, live)
+        with nodes.connect(live) as raw:
+            old, new = itertools.islice((key for number in range(1000) if b"MOVED" not in raw.run("GET", key := f"log:{number}")), 2)
+
+        def length(name: str) -> int:
+            with contextlib.suppress(redis.exceptions.TryAgainError):
+                return writer.xlen(name)
+            return 0
+
+        writer.execute_command("STREAM.SET", old, "PARTITIONS", 1, "BY", "user")
+        writer.xadd(old, {"user": 1})
+        # The flush waits for the paused node's shard, while a partition is created on one that it has passed.
+        nodes.pause(paused)
+        try:
+            flush = pool.submit(client.flushall)
+            wait_until(lambda: length(old) == 0, 30, "the live node's shard is flushed")
+            writer.execute_command("STREAM.SET", new, "PARTITIONS", 1, "BY", "user")
+            # The writer's node caches the layout.
+            length(new)
+        finally:
+            nodes.resume(paused)
+        assert flush.result() and not client.exists(old)
+        added = writer.xadd(new, {"user": 1})
+        assert client.xrange(new) == [(added, {"user": "1"})]
+        assert client.flushdb() and client.dbsize() == 0
+        await_keys(nodes, [0, 0, 0, 0])
+
+
+def test_flushdb_deletes_many_streams(nodes: LocalCluster) -> None:
+    client = client_of(nodes, db=7)
+    for number in range(40):
+        client.execute_command("STREAM.SET", number, "PARTITIONS", 2, "BY", "user")
+    assert client.flushdb() and client.keys() == []
+
+
+def test_only_spread_rules_postpone_an_entry_behind_a_future_id() -> None:
+    with harness.cluster(1, (*SETTINGS, "cluster.shards=2")) as nodes:
+        client = client_of(nodes)
+
+        def refusals(key: str) -> list[bool]:
+            pipeline = client.pipeline().eval("redis.call('xadd', KEYS[1], (redis.call('time')[1] + 30) .. '000-0', 'f', 1)", 1, key)
+            pipeline.execute_command("XADD", key, "DELAY", 10, "*", "f", 1)
+            pipeline.execute_command("STREAM.EVERY", key, "tick", 1000, "*", "f", 1)
+            return [isinstance(reply, redis.ResponseError) for reply in pipeline.execute(raise_on_error=False)]
+
+        assert refusals("log:before") == [False, True, True]
+        martlet("spread", connect(nodes), "--add", "log:")
+        assert refusals("log:after") == [False, False, False]
 
 
 def test_the_status_names_the_stream_and_its_database(nodes: LocalCluster) -> None:

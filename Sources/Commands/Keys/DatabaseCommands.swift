@@ -50,7 +50,14 @@ package enum DatabaseCommands {
 
     static let flushdb: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         try checkFlushMode(request)
-        keyspace.removeAll()
+        // A flush of several shards names another slot than the database's.
+        if keyspace.shardedStreamCount > 0, let own = context.database.slot,
+            let slot = context.slot, slot != own
+        {
+            PartitionFlush.removeAllButNames(from: &keyspace, now: context.now)
+        } else {
+            keyspace.removeAll()
+        }
         reply.ok()
     }
 

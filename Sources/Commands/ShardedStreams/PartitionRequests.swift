@@ -19,6 +19,7 @@ package enum PartitionRequests {
             .read(awaitReady)),
         row("SHARDING-EXPIRE key incarnation deadline:integer", flags: [.write], .write(expire)),
         row("SHARDING-END key incarnation", flags: [.write], .write(end)),
+        row("SHARDING-LIST key", flags: [.readonly], .read(PartitionFlush.list)),
         row("PARTITION-MAKE key number:integer", flags: [.write, .coordinates], .write(make)),
         row("PARTITION-RAISE key id", flags: [.write], .write(raise, peek: peekRaise)),
         row(

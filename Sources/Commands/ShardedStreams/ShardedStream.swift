@@ -27,23 +27,6 @@ package struct PartitionRequest: Sendable {
     package var isForName = false
 }
 
-extension PartitionStep {
-    /// `FLUSHDB` of a numbered database with sharded streams, given a slot of each shard.
-    ///
-    /// The home shard has the streams' names and goes last, so that a retry after a failure still reaches all partitions.
-    package static func flush(home: SlotID, after others: [SlotID]) -> Self {
-        let words = [Array("FLUSHDB".utf8)]
-        return .ask(others.map { PartitionRequest(slot: $0, words: words) }) { replies, _ in
-            if let error = PartitionMerge.error(in: replies, ofWrite: true) {
-                return .answer(error)
-            }
-            return .ask([PartitionRequest(slot: home, words: words)]) { last, _ in
-                .answer(PartitionMerge.error(in: replies + last, ofWrite: true) ?? .simple("OK"))
-            }
-        }
-    }
-}
-
 /// Runs clients' commands on a sharded stream, on the node that was asked: it turns each command into requests to the
 /// partitions, and their replies into one.
 package struct ShardedStream: Sendable {
@@ -184,13 +167,16 @@ package struct ShardedStream: Sendable {
             if let error = PartitionMerge.error(in: replies, ofWrite: true) {
                 return .answer(error)
             }
-            return finish(request("SHARDING-END", incarnation))
+            return finish(request("SHARDING-END", incarnation), followedBy: requestsAfterEnd())
         }
     }
 
-    private func requestsToDelete() -> [PartitionRequest] {
+    func requestsToDelete() -> [PartitionRequest] {
         forEachKey { _ in [Array("DEL".utf8), []] }
     }
+
+    /// An incomplete stream's creator may add partitions and complete it until its name is deleted.
+    func requestsAfterEnd() -> [PartitionRequest] { sharding.isReady ? [] : requestsToDelete() }
 
     /// The same request for each partition, and for each that has dead letters; the key is its second word.
     func forEachKey(_ words: (Int) -> [[UInt8]]) -> [PartitionRequest] {
@@ -203,13 +189,18 @@ package struct ShardedStream: Sendable {
     }
 
     /// Asks the last thing of the stream's own key, and answers 1. If that fails, the partitions have done their part.
-    func finish(_ request: PartitionRequest) -> PartitionStep {
+    func finish(_ request: PartitionRequest, followedBy cleanup: [PartitionRequest] = [])
+        -> PartitionStep
+    {
         .ask([request]) { replies, _ in
             switch replies.first {
             case .error?: .answer(.error(CommandError.partlyDone.text))
             // It is another stream by now, or none.
             case .integer(0)?: .startAgain
-            default: .answer(.integer(1))
+            default:
+                .ask(cleanup) { last, _ in
+                    .answer(PartitionMerge.error(in: replies + last, ofWrite: true) ?? .integer(1))
+                }
             }
         }
     }

@@ -76,6 +76,23 @@ extension Keyspace {
         }
     }
 
+    /// The sorted names of the sharded streams, without those of dead letters and those that a loan has frozen.
+    ///
+    /// - Complexity: O(listed keys) if there is a sharded stream.
+    package func shardedStreamNames(now: Int64) -> [[UInt8]] {
+        guard shardedStreamCount > 0 else { return [] }
+        var names: [[UInt8]] = []
+        var budget = Int.max
+        _ = expiries.forEachThatMayBeListed(from: 0, budget: &budget) { entry in
+            guard entry.type == .sharding, entry.deadline > now else { return 1 }
+            if StreamSharding(entry.value)?.holdsDeadLetters == false {
+                names.append([UInt8](copying: entry.key))
+            }
+            return 1
+        }
+        return names.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
     private func load(of entry: Entry, now: Int64) -> StreamLoad {
         var load = StreamLoad(
             origin: PartitionKey.origin(of: entry.key), groups: [], deadLetterCount: 0)

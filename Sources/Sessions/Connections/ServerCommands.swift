@@ -29,6 +29,8 @@ package struct ServerCommands: Sendable {
     private var late = [0]
     private var startedCount = 0
     private var answeredCount = 0
+    /// The element of the atomic part's reply that ``hasFailed(at:)`` has reached.
+    private var cursor = (position: 0, offset: 0)
     private var hasLateScriptCommand = false
     private var hasLateScriptChange = false
     package private(set) var replyByteCount = 0
@@ -91,6 +93,13 @@ package struct ServerCommands: Sendable {
         entries[entry(ofStep: answeredCount)].reply = reply
         answeredCount += 1
         replyByteCount += reply.count
+        // A `FLUSHALL` that its own database has refused must not clear the others.
+        while case .flushAll? = nextStep,
+            hasFailed(at: entries[entry(ofStep: startedCount)].position)
+        {
+            startedCount += 1
+            answeredCount += 1
+        }
     }
 
     /// The reply to `EXEC`.
@@ -125,6 +134,18 @@ package struct ServerCommands: Sendable {
         let reply = entries[0].reply
         return answeredCount > early.count
             && (reply.first != UInt8(ascii: "*") || reply.starts(with: "*-".utf8))
+    }
+
+    /// Whether a command of the atomic part has answered with an error. Positions must not decrease between calls.
+    private mutating func hasFailed(at position: Int) -> Bool {
+        assert(
+            answeredCount > early.count && position >= cursor.position, "no reply at \(position)")
+        let atomic = entries[0].reply
+        if cursor.position == 0 { cursor.offset = SubrequestReplies.body(of: atomic, at: 0) }
+        while cursor.position < position {
+            cursor = (cursor.position + 1, SubrequestReplies.end(of: atomic, at: cursor.offset))
+        }
+        return atomic[cursor.offset] == UInt8(ascii: "-")
     }
 
     private func entry(ofStep number: Int) -> Int {
