@@ -6,6 +6,7 @@ import Telemetry
 package enum PeerQuery: Sendable {
     case keyspace
     case logSyncs
+    case loans
     case invalidate(RedirectNotice)
     case clientList(ClientFilter)
     case killClients(ClientFilter)
@@ -60,7 +61,7 @@ package enum PeerQuery: Sendable {
         switch self {
         case .keyspace, .logSyncs, .clientList, .killClients, .unblock, .invalidate, .pause,
             .monitorLines, .denials, .resetDenials, .tlsPolicy, .resetStatistics, .keySamples,
-            .inventory:
+            .inventory, .loans:
             false
         case .executionCounts, .counterSamples, .nodeMemory, .slowLog, .slowLogCount, .resetSlowLog,
             .scriptDenials, .resetScriptDenials:
@@ -84,6 +85,7 @@ package enum PeerQuery: Sendable {
             ApplyLevel.clusterWideControls
         case .executionCounts, .resetStatistics: ApplyLevel.statisticsQueries
         case .keySamples, .inventory: ApplyLevel.keySamples
+        case .loans: ApplyLevel.spreadRules
         default: ApplyLevel.peerQueries
         }
     }
@@ -96,6 +98,7 @@ package enum PeerQuery: Sendable {
         switch self {
         case .keyspace: .keyspace
         case .logSyncs: .logSyncs
+        case .loans: .loans
         case .invalidate(let notice): .invalidate(notice)
         case .clientList(let filter): .clientList(filter)
         case .killClients(let filter): .killClients(filter, isOldForm: false)
@@ -151,6 +154,7 @@ package enum PeerQuery: Sendable {
         switch self {
         case .keyspace: bytes.append(1)
         case .logSyncs: bytes.append(2)
+        case .loans: bytes.append(80)
         case .invalidate(let notice):
             bytes.append(32)
             notice.encode(into: &bytes)
@@ -200,6 +204,7 @@ package enum PeerQuery: Sendable {
         switch try reader.read(UInt8.self, "query") {
         case 1: self = .keyspace
         case 2: self = .logSyncs
+        case 80: self = .loans
         case 32: self = .invalidate(try RedirectNotice(reading: &reader))
         case 3: self = .clientList(try ClientFilter(reading: &reader, now: now))
         case 4: self = .killClients(try ClientFilter(reading: &reader, now: now))
@@ -234,6 +239,7 @@ package enum PeerQuery: Sendable {
         switch result {
         case .keyspace(let counts): counts.encode(into: &bytes)
         case .logSyncs(let syncs): for sync in syncs { sync.encode(into: &bytes) }
+        case .loans(let reports): for report in reports { report.encode(into: &bytes) }
         case .count(let count): bytes.append(littleEndian: UInt64(count))
         case .clients(let lines):
             for line in lines where bytes.count + line.text.utf8.count < QueryResult.byteLimit {
@@ -286,6 +292,10 @@ package enum PeerQuery: Sendable {
             var syncs: [LogSync] = []
             while !reader.isAtEnd { syncs.append(try LogSync(reading: &reader)) }
             return .logSyncs(syncs)
+        case .loans:
+            var reports: [LoanProgress] = []
+            while !reader.isAtEnd { reports.append(try LoanProgress(reading: &reader)) }
+            return .loans(reports)
         case .clientList:
             var lines: [ClientLine] = []
             while !reader.isAtEnd {

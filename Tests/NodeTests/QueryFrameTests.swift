@@ -55,6 +55,7 @@ import Testing
             (.monitorLines(poller: 1), .encoded(Array("+1.0 [0 a:1]\r\n".utf8))),
             (.denials, .encoded(denials.encoded(firstID: 1, now: Self.now.boot))),
             (.invalidate(notice), .count(1)),
+            (.loans, .loans([LoanProgress(term: Term(2), lastID: 7, returnedID: 6)])),
             (.keySamples(observer: 1, isLast: true), .encoded(KeySamples().encoded)),
             (.inventory(.members([InventoryQuery.Key([1], in: .sharded)])), .encoded([1])),
             (.counterSamples(withCalls: true), .counterSamples([sample])),

@@ -2,6 +2,8 @@
 import concurrent.futures
 import contextlib
 import itertools
+import os
+import re
 import signal
 import threading
 from collections.abc import Callable, Iterator
@@ -196,6 +198,42 @@ def test_moves_invalidate_and_only_writes_notify(nodes: LocalCluster, client: re
                 await_invalidation(reader, B)
         expect((B, "incrby"), (B, "incrby"))
     configure(nodes, "notify-keyspace-events", "")
+
+
+@pytest.mark.parametrize("command", ["WAIT 2 0", "WAITAOF 1 2 0"])
+def test_wait_covers_the_return_of_borrowed_keys(nodes: LocalCluster, client: redis.Redis, command: str) -> None:
+    # Each value returns in its own commit, and only that entry has the mark in lower case.
+    keys = [f"cache:{{{A}}}:{number}" for number in range(12)]
+    script = "for i = 2, #KEYS do redis.call('setrange', KEYS[i], 600000, ARGV[1]:lower() .. KEYS[i] .. '.') end"
+    with raw(nodes, 1) as connection:
+        assert connection.run("EVAL", script, len(keys) + 1, "home", *keys, command) == b"$-1\r\n"
+        assert connection.run(*command.split()).endswith(b":2\r\n")
+    try:
+        for node in nodes.nodes:
+            os.kill(node["pid"], signal.SIGSTOP)
+        for number in (1, 2, 3):
+            marks = {f"{command.lower()}{key}.".encode() for key in keys}
+            for path in (nodes.path / f"node-{number}/data").rglob("*"):
+                if path.is_file():
+                    marks -= set(re.findall(rb"wait[^.]{,60}\.", path.read_bytes()))
+            assert not marks
+    finally:
+        for node in nodes.nodes:
+            os.kill(node["pid"], signal.SIGCONT)
+
+
+@pytest.mark.parametrize("db", [0, 1])
+def test_a_queued_flushall_is_whole_or_refused_after_a_new_rule(db: int) -> None:
+    with harness.cluster(1, SETTINGS) as nodes, raw(nodes, 1) as connection:
+        clients = [client_of(nodes, db=number) for number in range(3)]
+        assert all(client.set(A, 1) for client in clients)
+        assert connection.run("SELECT", db) + connection.run("MULTI") + connection.run("FLUSHALL") == b"+OK\r\n+OK\r\n+QUEUED\r\n"
+        spread(nodes, "--add", "cache:")
+        with pytest.raises(redis.ResponseError, match="spread"):
+            clients[db].pipeline().flushall().execute()
+        assert all(client.exists(A) for client in clients)
+        reply = connection.run("EXEC")
+        assert [client.exists(A) for client in clients] == [reply != b"*1\r\n+OK\r\n"] * 3, reply
 
 
 def test_wait_counts_the_replicas_of_a_write_across_shards(nodes: LocalCluster, client: redis.Redis) -> None:

@@ -5,6 +5,7 @@ import RESP
 import ScatterGather
 import Sessions
 import ShardState
+import Topology
 
 /// Connects ``PeerQueries`` and ``FsyncWaits`` to the gathers.
 extension LoopCore {
@@ -62,7 +63,10 @@ extension LoopCore {
                 query, of: asker, for: number, now: now.boot, using: &services)
             gathers.addParts(count, to: number)
             askAllLoops(query.nodeQuery, number, now: now)
-        case .answered(let outcome): conclude(outcome)
+        case .answered(let outcome):
+            conclude(outcome)
+            fsyncWaits.resume(
+                outcome.gather, through: &peerQueries, now: now.boot, using: &services)
         case nil: break
         }
     }
@@ -91,6 +95,8 @@ extension LoopCore {
 
     private mutating func conclude(_ outcome: PeerQueries.Outcome) {
         if case .logSyncs = outcome.query {
+            if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
+        } else if case .loans = outcome.query {
             if fsyncWaits.receive(outcome) { endFsyncWait(outcome.gather) }
         } else if case .keySamples = outcome.query {
             administration.keySamplePolls.receive(outcome)
@@ -141,7 +147,11 @@ extension LoopCore {
             finishPart(number, .count(wish.certainCount))
         } else {
             services.connections[index].waitNumber = number
-            fsyncWaits.begin(wish, number: number, groups: groups, now: now.boot)
+            let mayBorrow =
+                services.cluster.hasSpreadKeys && services.connections[index].isStandaloneClient
+            let home = mayBorrow ? services.cluster.directory.shard(of: SpreadRules.homeSlot) : nil
+            fsyncWaits.begin(
+                wish, number: number, groups: groups, afterLoansOf: home, now: now.boot)
             fsyncWaits.poll(through: &peerQueries, now: now.boot, using: &services)
         }
         return dispositionOfQuery(of: index)

@@ -77,6 +77,7 @@ extension LoopCore {
         case .lastSave: result = .least(replicas.saves.status.lastSecond)
         case .fsyncs: preconditionFailure("WAITAOF has no part for each loop")
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
+        case .loans: result = .loans((borrower?.progress).map { [$0] } ?? [])
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
         case .report(let wish):
             var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)

@@ -97,6 +97,13 @@ struct KeyBorrower {
         lastID.map { ($0 + 1).trailingZeroBitCount >= KeyLedger.numberBitCount } ?? false
     }
 
+    /// `nil` until the loans of earlier leaders are known.
+    var progress: LoanProgress? {
+        guard let lastID else { return nil }
+        let oldest = loans.filter { $1.mayBeTaken && $1.phase != .forgetting }.map(\.0).min()
+        return LoanProgress(term: term, lastID: lastID, returnedID: oldest.map { $0 - 1 } ?? lastID)
+    }
+
     mutating func takeCalls() -> [(requests: [[[UInt8]]], slot: SlotID, call: Call)] {
         exchange(&outgoing, with: [])
     }

@@ -21,6 +21,8 @@ package enum NodeQuery: Sendable {
     /// For a peer: the state of each replica's log, and its key counts.
     case logSyncs
     case keyspace
+    /// For a peer, from the home shard's leader.
+    case loans
     /// For a peer: what this node has recorded as it executed commands.
     case executionCounts(withCalls: Bool)
     case counterSamples(withCalls: Bool)
@@ -112,6 +114,7 @@ package enum QueryResult: Sendable {
     case report(LoopReport)
     case keyspace(KeyspaceCounts)
     case logSyncs([LogSync])
+    case loans([LoanProgress])
     case clients([ClientLine])
     case slowEntries(SlowLogExcerpt)
     case denials(AccessLog)
@@ -149,6 +152,7 @@ package enum QueryResult: Sendable {
             sum.add(part)
             self = .pause(sum)
         case (.logSyncs(let left), .logSyncs(let right)): self = .logSyncs(left + right)
+        case (.loans(let left), .loans(let right)): self = .loans(left + right)
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
         case (.slowEntries(var sum), .slowEntries(let part)):
             sum.add(part)
