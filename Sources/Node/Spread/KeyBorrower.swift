@@ -221,6 +221,7 @@ struct KeyBorrower {
                 && !lateOwners.contains(table.range(of: slot)?.shard ?? .directory)
         }
         let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
+        if !keys.isEmpty { mover.noteLoanForClient(now: now) }
         var batch = takesMore && !home.isPaused ? mover.batch(now: now) : []
         if !batch.allSatisfy(isAvailable) { batch = [] }
         for key in batch { keys.insert(key.span, ()) }

@@ -13,6 +13,9 @@ struct KeyMover {
     }
 
     static let batchByteCount: UInt64 = 512 << 10
+    /// A client's request can wait for two batches, so they are smaller for this long after one has needed a loan.
+    private static let gentleMilliseconds = 1000
+    private static let gentleBatch = (byteCount: batchByteCount / 4, keyCount: 256)
     private static let widths = 256...4096
     /// Nodes get this long to learn of a change, before they would need its rules to find all keys.
     private static let noticeMilliseconds = 500
@@ -30,6 +33,7 @@ struct KeyMover {
     private var found: [(key: [UInt8], number: UInt64)] = []
     private var isWaiting = false
     private var resumesAt = Instant.zero
+    private var gentleUntil = Instant.zero
     private var width = widths.lowerBound
     private var movedInWindow = 0
 
@@ -87,9 +91,12 @@ struct KeyMover {
     func batch(now: Instant) -> [[UInt8]] {
         guard !isWaiting, now >= resumesAt else { return [] }
         var (count, byteCount) = (0, UInt64(0))
+        let limit =
+            now < gentleUntil
+            ? Self.gentleBatch : (byteCount: Self.batchByteCount, keyCount: Int.max)
         while count < found.count {
             byteCount += found[count].number
-            if count > 0, byteCount > Self.batchByteCount,
+            if count > 0, byteCount > limit.byteCount || count >= limit.keyCount,
                 KeyFamily.maySeparate(found[count - 1].key, found[count].key)
             {
                 break
@@ -97,6 +104,10 @@ struct KeyMover {
             count += 1
         }
         return found[..<count].map(\.key)
+    }
+
+    mutating func noteLoanForClient(now: Instant) {
+        gentleUntil = now.advanced(milliseconds: Self.gentleMilliseconds)
     }
 
     mutating func beginBatch() { isWaiting = true }
