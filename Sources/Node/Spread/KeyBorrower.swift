@@ -42,7 +42,7 @@ struct KeyBorrower {
         enum Phase { case lending, taking, open, closing, returning, forgetting }
 
         /// Those that no other loan may have.
-        var keys: [[UInt8]]
+        var keys: NameTable<Void>
         /// Zero makes it overdue.
         var startedAt: Instant
         var phase = Phase.lending
@@ -60,6 +60,8 @@ struct KeyBorrower {
         var returned: [[UInt8]] = []
         /// Whether all owners have lent, and large values are on their way.
         var isReadingPages = false
+
+        var graceMilliseconds: Int { KeyWants.graceMilliseconds(keys.count) }
     }
 
     /// The next loan starts when this one is returned, or after this time.
@@ -169,8 +171,10 @@ struct KeyBorrower {
         _ unanswered: [Call], _ cluster: borrowing ClusterView, now: Instant,
         isReachable: (SlotID) -> Bool
     ) {
-        let overdue = loans.filter { now.milliseconds(since: $1.startedAt) >= patienceMilliseconds }
-            .map(\.0)
+        let overdue = loans.filter {
+            now.milliseconds(since: $1.startedAt) >= patienceMilliseconds + $1.graceMilliseconds
+        }
+        .map(\.0)
         var late: [[UInt8]] = []
         for call in unanswered {
             if case .giveBack(let id, let keys, _) = call, overdue.contains(id) {
@@ -210,14 +214,12 @@ struct KeyBorrower {
     private mutating func start(
         _ id: UInt64, _ cluster: borrowing ClusterView, now: Instant, isReachable: (SlotID) -> Bool
     ) {
-        var (busy, keys) = (NameTable<Void>(), NameTable<Void>())
-        for loan in loans.values where loan.phase != .forgetting {
-            for key in loan.keys { busy.insert(key.span, ()) }
-        }
+        var keys = NameTable<Void>()
+        let busy = loans.values.filter { $0.phase != .forgetting }.map(\.keys)
         let (lateOwners, table) = (lateOwners, cluster.directory.slotTable)
         func isAvailable(_ key: [UInt8]) -> Bool {
             let slot = Self.slot(of: key)
-            return busy.index(of: key.span) == nil && isReachable(slot)
+            return busy.allSatisfy { $0.index(of: key.span) == nil } && isReachable(slot)
                 && !lateOwners.contains(table.range(of: slot)?.shard ?? .directory)
         }
         let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
@@ -227,7 +229,7 @@ struct KeyBorrower {
         for key in batch { keys.insert(key.span, ()) }
         guard !keys.isEmpty else { return }
         lastID = id
-        var loan = Loan(keys: keys.items.map(\.name), startedAt: now)
+        var loan = Loan(keys: keys, startedAt: now)
         if !batch.isEmpty {
             mover.beginBatch()
             loan.batch = (mover.round, batch.count)
@@ -242,7 +244,7 @@ struct KeyBorrower {
                 .roomForMove(id, in: cluster.directory.shard(of: target)))
             loan.callCount += 1
         }
-        for part in Self.parts(of: loan.keys, cluster) {
+        for part in Self.parts(of: keys.items.map(\.name), cluster) {
             let steps = [
                 KeyLoanRequest(.room), KeyLoanRequest(.lend, id: id, names: part),
                 KeyLoanRequest(.read, id: id, names: part),
@@ -316,7 +318,7 @@ struct KeyBorrower {
             "loan \(id) is returned while \(loan.phase)")
         wants.release(id)
         (loan.phase, loan.callCount, loan.dueAt) = (.returning, 0, now)
-        (loan.remaining, loan.parcels) = (loan.keys, [])
+        (loan.remaining, loan.parcels) = (loan.keys.items.map(\.name), [])
         loans[id] = loan
     }
 
@@ -364,8 +366,8 @@ struct KeyBorrower {
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
             if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
-            endCall(
-                of: id, dueAt: isTaken ? now.advanced(milliseconds: Self.openMilliseconds) : now)
+            let open = Self.openMilliseconds + (loans[id]?.graceMilliseconds ?? 0)
+            endCall(of: id, dueAt: isTaken ? now.advanced(milliseconds: open) : now)
             loans[id]?.phase = .open
         case .close(let id):
             // A key has stayed for its size, or may have, so the scan must find it again.
@@ -389,7 +391,7 @@ struct KeyBorrower {
             loans[id]?.callCount -= 1
             guard bytes != nil else { return _ = loans[id]?.returned.append(contentsOf: keys) }
             let forgotten = NameTable(keys)
-            loans[id]?.keys.removeAll { forgotten.index(of: $0.span) != nil }
+            loans[id]?.keys.removeAll { forgotten.index(of: $0.name.span) != nil }
         case .forget(let id):
             if bytes == nil { endCall(of: id, dueAt: retryAt) } else { loans[id] = nil }
         case .void(let group):
@@ -414,7 +416,8 @@ struct KeyBorrower {
         for (key, id) in listing.items { closed[id, default: []].append(key) }
         for (id, keys) in closed {
             loans[id] = Loan(
-                keys: keys, startedAt: .zero, phase: .returning, remaining: keys, mayBeTaken: true)
+                keys: NameTable(keys), startedAt: .zero, phase: .returning, remaining: keys,
+                mayBeTaken: true)
         }
     }
 

@@ -29,6 +29,9 @@ struct KeyWants {
     private var wants = SortedMap<SessionIndex, Want>()
     private var lastOrder: UInt64 = 0
 
+    /// What a loan's timeouts gain for its size. Its own steps make the event loop's turns long, so it would otherwise never finish.
+    static func graceMilliseconds(_ keyCount: Int) -> Int { keyCount / 40 }
+
     var isEmpty: Bool { wants.isEmpty }
 
     /// The state of a request that is retried.
@@ -51,7 +54,10 @@ struct KeyWants {
     mutating func remove(_ session: SessionIndex) { wants[session] = nil }
 
     mutating func removeSilent(now: Instant) {
-        wants.removeAll { now.milliseconds(since: $1.seenAt) >= Self.silenceMilliseconds }
+        wants.removeAll {
+            now.milliseconds(since: $1.seenAt) >= Self.silenceMilliseconds
+                + Self.graceMilliseconds($1.keys.count)
+        }
     }
 
     /// Gives the oldest requests whose keys are all available to a new loan, and adds their keys.
