@@ -309,7 +309,8 @@ package struct Forwarding: ~Copyable {
     ) {
         guard let session = client(key, services),
             let channel = clients[session].channel(to: key.group),
-            let record = record(of: session, key.group, number, services)
+            case let oldest = oldestUnanswered(of: session, channel: channel, services),
+            let record = record(of: session, key.group, number, from: oldest, services)
         else { return }
         // An earlier read may have been answered from its shadow, which is newer than this.
         if clients[session].channels[channel].isOver,
@@ -318,8 +319,8 @@ package struct Forwarding: ~Copyable {
         {
             return
         }
-        let isNext = record == clients[session].requests.indices.lowerBound
-        if isNext || before > 0 || after > 0 || !hasOvertaken(record, of: session, services) {
+        // The reply to an earlier request may be lost, whatever comes behind it.
+        if record == oldest || before > 0 || after > 0 {
             clients[session].channels[channel].lastReplyAt = now.boot
         }
         if before == 0 {
@@ -355,12 +356,12 @@ package struct Forwarding: ~Copyable {
 
     /// The request that was sent as `number` and is not answered.
     private mutating func record(
-        of session: SessionIndex, _ group: GroupID, _ number: ForwardNumber,
+        of session: SessionIndex, _ group: GroupID, _ number: ForwardNumber, from start: Int = 0,
         _ services: borrowing LoopServices
     ) -> Int? {
         clients[session].requests.forget(
             before: services.connections[session].replies.head)
-        return clients[session].requests.indices.first { record in
+        return clients[session].requests.indices.clamped(to: start..<Int.max).first { record in
             guard case .sent(number, _) = clients[session].requests[record].state else {
                 return false
             }
@@ -376,14 +377,28 @@ package struct Forwarding: ~Copyable {
             clients[session].requests[record].sequence)
     }
 
-    /// Whether an earlier request to the same shard is not answered. Its reply may be lost, whatever comes behind it.
-    private func hasOvertaken(
-        _ record: Int, of session: SessionIndex, _ services: borrowing LoopServices
-    ) -> Bool {
-        let group = clients[session].requests[record].group
-        return (clients[session].requests.indices.lowerBound..<record).contains {
-            clients[session].requests[$0].group == group && isUnanswered($0, of: session, services)
+    /// The first record of the channel's shard that is not answered, or the end of the records.
+    private mutating func oldestUnanswered(
+        of session: SessionIndex, channel: Int, _ services: borrowing LoopServices
+    ) -> Int {
+        clients[session].requests.forget(before: services.connections[session].replies.head)
+        let (all, group) = (
+            clients[session].requests.indices, clients[session].channels[channel].group
+        )
+        let known = clients[session].channels[channel].answeredEnd
+        var start = all.lowerBound
+        if known > services.connections[session].replies.head {
+            start = clients[session].requests.index(of: known) ?? start
         }
+        for record in start..<all.upperBound
+        where clients[session].requests[record].group == group
+            && isUnanswered(record, of: session, services)
+        {
+            clients[session].channels[channel].answeredEnd =
+                clients[session].requests[record].sequence
+            return record
+        }
+        return all.upperBound
     }
 
     // MARK: Refusals
@@ -484,7 +499,10 @@ package struct Forwarding: ~Copyable {
                 continue
             }
             clients[session].requests.set(group: child, at: record)
-            guard clients[session].channel(to: child) == nil else { continue }
+            if let known = clients[session].channel(to: child) {
+                clients[session].channels[known].answeredEnd = 0
+                continue
+            }
             var channel = OutgoingChannel(group: child, target: target)
             channel.isOver = true
             clients[session].channels.append(channel)

@@ -26,6 +26,8 @@ struct OutgoingChannel {
     var hasDetour = false
     /// When the last reply came that has overtaken none, a part of a long one, or word that the shard is busy.
     var lastReplyAt = Instant.zero
+    /// All requests to this shard with a lower reply sequence are answered. It only shortens searches.
+    var answeredEnd: UInt64 = 0
     /// The chunks of a reply that have come.
     var partialReply: [UInt8] = []
     /// Set with the first request to another node, from ``ApplyLevel/failover`` on.
