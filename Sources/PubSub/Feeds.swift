@@ -43,6 +43,7 @@ package struct Feeds {
         var topicCount = 0
         /// Since when the feed of a child waits for the end of what its parent has to tell of its slots.
         var heldSince: Instant?
+        fileprivate(set) var wantsBorrowedKeys = false
 
         mutating func noteDelivered(ordinal: UInt64) {
             if let known = delivered?.ordinal { delivered?.ordinal = max(known, ordinal) }
@@ -95,6 +96,13 @@ package struct Feeds {
         hasUnsent = true
     }
 
+    /// Whether the home shard reports each change of a borrowed key. Its owner would do so only after the writer's reply.
+    package mutating func setWantsBorrowedKeys(_ isOn: Bool, of home: GroupID) {
+        guard self[home].wantsBorrowedKeys != isOn else { return }
+        self[home].wantsBorrowedKeys = isOn
+        tell(home, isOn ? .track : .untrack, detail: 1)
+    }
+
     /// Has an owner track a key that was read in a loan. Returns `false` if its feed is not open.
     mutating func track(_ key: Span<UInt8>, after notice: LoanNotice, at group: GroupID) -> Bool {
         guard has(group), self[group].target != nil, self[group].lastChance == nil else {
@@ -145,6 +153,7 @@ package struct Feeds {
         tell(
             group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0,
             name: self[group].delivered?.bytes ?? [])
+        if self[group].wantsBorrowedKeys { tell(group, .track, detail: 1) }
         for (kind, name, count) in topics where count == 0 {
             tell(group, .want, detail: kind.rawValue, name: name)
         }

@@ -75,7 +75,11 @@ extension Subscribers {
         matchSplitMarks(now: now, using: &services)
         services.countMirror.tick(now: now)
         for group in feeds.groups {
+            if trackedKeys.clients.isEmpty || !services.cluster.hasSpreadKeys {
+                feeds.setWantsBorrowedKeys(false, of: group)
+            }
             if wideTopicCount > 0 || feeds[group].topicCount > 0 || trackedKeys.has(group)
+                || feeds[group].wantsBorrowedKeys
                 || changes.awaits(group) || !feeds.heldChildren(of: group).isEmpty
                 || services.countMirror.isOn && group == services.cluster.channelHub
             {

@@ -102,6 +102,18 @@ extension Subscribers {
             }
         }
         if writer != 0, !readers.isEmpty, !staysTracked { feeds.tell(group, .untrack, name: name) }
+        if services.cluster.spreads(database),
+            let owner = services.cluster.directory.shard(of: services.cluster.slot(byRules: key)),
+            owner != group
+        {
+            for reader in trackedKeys.readers(of: key, in: owner) {
+                guard let index = tracked(reader, services), !skips(writer, index, services) else {
+                    continue
+                }
+                owe([name], to: index)
+                untrackOnBothSides(name, for: reader, services)
+            }
+        }
         for place in topics.indices(of: .prefix, matching: key, work: &services.executor.workInTurn)
         {
             let prefix = topics[.prefix].items[place].name

@@ -110,7 +110,7 @@ extension StateMachine {
                 KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &work)
         }
         local?.audience.note(keyspace.changes, in: database)
-        local?.audience.tellChangedKeys(by: nil)
+        local?.audience.tellChangedKeys(by: nil, on: self)
         return takeChanges(of: &keyspace, in: database)
     }
 

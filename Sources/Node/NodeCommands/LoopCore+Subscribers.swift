@@ -358,6 +358,13 @@ extension LoopCore {
         let isSpread = services.cluster.spreads(database)
         // An owner could hear of the reader too late. The home shard hands it over when the loan closes.
         let isAtHome = isSpread && !keys.isEmpty && runsAtHome(request, row, kind, of: index)
+        if isSpread, !keys.isEmpty,
+            let home = services.cluster.directory.shard(of: SpreadRules.homeSlot)
+        {
+            subscribers.feeds.need(home, now: now.boot)
+            subscribers.aim(home, at: target(of: home, now: now), now: now.boot, using: &services)
+            subscribers.feeds.setWantsBorrowedKeys(true, of: home)
+        }
         for key in keys {
             if isAtHome { openFeed(toOwnerOf: key, now: now) }
             let slot =

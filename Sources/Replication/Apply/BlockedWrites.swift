@@ -22,7 +22,7 @@ struct BlockedWrites {
     ) {
         guard let wait = report.wait else { return }
         machine.forgetChanges(in: location.database)
-        if local.audience.hasChangedKeys { local.audience.tellChangedKeys(by: nil) }
+        if local.audience.hasChangedKeys { local.audience.tellChangedKeys(by: nil, on: machine) }
         if wait.isDetour {
             let dropsChain = machine.discovery.miss?.isReplicated == true
             if dropsChain { machine.isChainBroken = true }
@@ -163,7 +163,7 @@ struct BlockedWrites {
             services.writer.error(unreadableRequestText)
         }
         services.executor.workInTurn += context.report.work
-        if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil) }
+        if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil, on: machine) }
         guard context.report.wait == nil else {
             machine.forgetChanges(in: waiter.database)
             services.cancelReply(reply)

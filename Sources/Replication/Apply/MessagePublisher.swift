@@ -21,7 +21,7 @@ struct MessagePublisher {
         if local.audience.hasChangedKeys {
             var author: (address: ForwardOrigin.Key, id: ConnectionID)?
             if let ticket { services.onLoop { author = writer(of: ticket, $0) } }
-            local.audience.tellChangedKeys(by: author)
+            local.audience.tellChangedKeys(by: author, on: machine)
         }
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
         guard machine.level < ApplyLevel.loggedMessages else {

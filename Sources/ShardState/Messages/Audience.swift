@@ -91,7 +91,7 @@ package struct Audience {
 
     /// Ends all feeds. `next` is the term of the next entry; `nil` if entries are left out.
     package mutating func close(before next: Term?) {
-        tellChangedKeys(by: nil)
+        tellChangedKeys(by: nil, on: nil)
         countVersion = 0
         returning.endTerm()
         for listener in listeners {
@@ -216,7 +216,7 @@ package struct Audience {
                 return end(index, before: nil)
             }
             // A key that was routed by older rules may have left. Newer rules invalidate all keys when they arrive.
-            if record.kind == .track,
+            if record.kind == .track, record.detail == 0,
                 record.number > 0 && record.number < rulesVersion || !canTrack(name)
             {
                 listeners[index].feed.add(.changed, name: name, text: Span())
@@ -298,6 +298,8 @@ package struct Audience {
             // A feed that resumed earlier would bring messages that precede the subscription.
             listeners[index].send(backlog.position)
             listeners[index].sync(record.number, isLeader: isLeader, heldUntil: version)
+        case .track where record.detail == 1: listeners[index].wantsBorrowedKeys = true
+        case .untrack where record.detail == 1: listeners[index].wantsBorrowedKeys = false
         case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
         default: break
@@ -408,7 +410,7 @@ package struct Audience {
         }
     }
 
-    /// Takes note of changes, for ``tellChangedKeys(by:)``.
+    /// Takes note of changes, for ``tellChangedKeys(by:on:)``.
     package mutating func note(_ changes: KeyChanges, in database: DatabaseID) {
         guard wantsKeys else { return }
         if changes.haveRemovedAll { tellFlush(of: database) }
@@ -422,7 +424,7 @@ package struct Audience {
 
     /// Tells the loops that track them of the keys that a write has changed.
     package mutating func tellChangedKeys(
-        by writer: (address: ForwardOrigin.Key, id: ConnectionID)?
+        by writer: (address: ForwardOrigin.Key, id: ConnectionID)?, on machine: StateMachine?
     ) {
         var work = 0
         for index in listeners.indices where listeners[index].wantsKeys {
@@ -433,6 +435,8 @@ package struct Audience {
                 if let place, !isOwn { listeners[index].trackedKeys.remove(at: place) }
                 guard
                     place != nil
+                        || listeners[index].wantsBorrowedKeys
+                            && machine?.ledger.record(of: key.span) != nil
                         || !listeners[index].topics.indices(
                             of: .prefix, matching: key.span, work: &work
                         ).isEmpty

@@ -19,8 +19,10 @@ struct FeedListener {
     var held: [(bytes: [UInt8], round: UInt64?)] = []
     /// The last position record's value; `nil` below ``ApplyLevel/loggedMessages``.
     var sentPosition: FeedPosition?
+    /// Whether it hears of every change of a borrowed key, because it tracks keys at their owners.
+    var wantsBorrowedKeys = false
 
-    var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty }
+    var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty || wantsBorrowedKeys }
     var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
 
     // MARK: Messages

@@ -49,6 +49,7 @@ package struct FeedRecord {
         case sync = 3
         /// The loop wants to hear once that the key `name` has changed. For a spread key, `number` is the version of the loop's rules.
         /// If `text` is a ``LoanNotice``, the key was read in that loan.
+        /// With a `detail` of 1, this and `untrack` are about all keys that the home shard borrows.
         case track = 4
         case untrack = 5
         case leave = 6
