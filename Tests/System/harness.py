@@ -261,7 +261,7 @@ class LocalCluster:
             self.local("stop", check=False)
             if "port" not in last:
                 break
-            shutil.rmtree(self.path)
+            shutil.rmtree(self.path, ignore_errors=True)
         raise AssertionError(f"the cluster doesn't start: {last}")
 
     def kill(self, number):
