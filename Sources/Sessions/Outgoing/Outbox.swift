@@ -196,7 +196,8 @@ package struct Outbox: Sendable {
 
     package mutating func send(batch: [UInt8], of channel: ChannelKey, toLoop loop: Int) {
         if requestsToLoops[loop] == nil { requestsToLoops[loop] = header }
-        ForwardFrame.append(.batch, body: batch.span, channel, to: &requestsToLoops[loop, default: []])
+        ForwardFrame.append(
+            .batch, body: batch.span, channel, to: &requestsToLoops[loop, default: []])
     }
 
     /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.
