@@ -4,7 +4,7 @@ import Sessions
 /// The `WAITAOF`s of a loop and its `WAIT`s for remote leaders, by their gathers' numbers. Each polls the nodes until enough replicas of its shards have fsynced
 /// all that was committed when it began.
 ///
-/// A write across shards is acknowledged before its owners have it. With spread keys, a wait therefore begins anew after a ``LoanBarrier``.
+/// A write across shards is acknowledged before its owners have it. With spread keys, a wait therefore restarts after a ``LoanBarrier``.
 package struct FsyncWaits: Sendable {
     /// One shard's reports since the wait began.
     private struct Progress {

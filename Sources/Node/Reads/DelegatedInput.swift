@@ -50,7 +50,7 @@ struct DelegatedInput {
         services.statistics.forwards += count
     }
 
-    /// Lets the waiting session go on. Its next `skipCount` inputs are forwarded.
+    /// Resumes the session. Its next `skipCount` inputs are forwarded.
     func resume(skipCount: UInt8, now: Moment, _ services: inout LoopServices) {
         let index = session.index
         services.connections[index].skippedFollowerReadCount = skipCount

@@ -129,7 +129,7 @@ package struct KeyOwnership {
         where command == .scan && request[index - 1].equalsIgnoringCase(text: "match") {
             pattern = request.copy(index)
         }
-        let start = Array(pattern.prefix { !#"*?[\"#.utf8.contains($0) })
+        let start = SampledPattern.start(of: pattern)
         add(
             keysBeginning: start.span,
             "a script or transaction can't scan, count or flush spread keys")
