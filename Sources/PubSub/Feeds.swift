@@ -100,7 +100,7 @@ package struct Feeds {
     package mutating func setWantsBorrowedKeys(_ isOn: Bool, of home: GroupID) {
         guard self[home].wantsBorrowedKeys != isOn else { return }
         self[home].wantsBorrowedKeys = isOn
-        tell(home, isOn ? .track : .untrack, detail: 1)
+        tell(home, .trackBorrowed, detail: isOn ? 1 : 0)
     }
 
     /// Has an owner track a key that was read in a loan. Returns `false` if its feed is not open.
@@ -153,7 +153,7 @@ package struct Feeds {
         tell(
             group, .start, detail: isLate ? 1 : 0, number: self[group].nextTerm?.rawValue ?? 0,
             name: self[group].delivered?.bytes ?? [])
-        if self[group].wantsBorrowedKeys { tell(group, .track, detail: 1) }
+        if self[group].wantsBorrowedKeys { tell(group, .trackBorrowed, detail: 1) }
         for (kind, name, count) in topics where count == 0 {
             tell(group, .want, detail: kind.rawValue, name: name)
         }

@@ -222,11 +222,12 @@ def test_a_loan_invalidates_only_changed_keys_and_only_once(nodes, client, optio
 def test_a_write_across_shards_invalidates_with_its_reply(nodes, client):
     with tracking(nodes) as (reader, _):
         for _ in range(30):
+            client.delete(A, B, C)
             client.dbsize()
             reader.send("MGET", A, B, C)
             next_reply(reader)
-            reader.send("EVAL", "for i = 1, 3 do redis.call('incr', KEYS[i]) end return 7", 3, A, B, C)
-            pushes = list(iter(reader.reply, b":7\r\n"))
+            reader.send("MSETNX", A, 1, B, 1, C, 1)
+            pushes = list(iter(reader.reply, b":1\r\n"))
             reader.send("GET", "home")
             pushes += iter(reader.reply, b"_\r\n")
             assert all(key.encode() in b"".join(pushes) for key in (A, B, C)), pushes

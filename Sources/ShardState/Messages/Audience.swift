@@ -216,7 +216,7 @@ package struct Audience {
                 return end(index, before: nil)
             }
             // A key that was routed by older rules may have left. Newer rules invalidate all keys when they arrive.
-            if record.kind == .track, record.detail == 0,
+            if record.kind == .track,
                 record.number > 0 && record.number < rulesVersion || !canTrack(name)
             {
                 listeners[index].feed.add(.changed, name: name, text: Span())
@@ -298,8 +298,7 @@ package struct Audience {
             // A feed that resumed earlier would bring messages that precede the subscription.
             listeners[index].send(backlog.position)
             listeners[index].sync(record.number, isLeader: isLeader, heldUntil: version)
-        case .track where record.detail == 1: listeners[index].wantsBorrowedKeys = true
-        case .untrack where record.detail == 1: listeners[index].wantsBorrowedKeys = false
+        case .trackBorrowed: listeners[index].wantsBorrowedKeys = record.detail == 1
         case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
         default: break

@@ -49,7 +49,6 @@ package struct FeedRecord {
         case sync = 3
         /// The loop wants to hear once that the key `name` has changed. For a spread key, `number` is the version of the loop's rules.
         /// If `text` is a ``LoanNotice``, the key was read in that loan.
-        /// With a `detail` of 1, this and `untrack` are about all keys that the home shard borrows.
         case track = 4
         case untrack = 5
         case leave = 6
@@ -61,6 +60,8 @@ package struct FeedRecord {
         case waiting = 9
         /// Follows ``start``: like ``want``, but without the subscription changes that no leader has confirmed.
         case confirmed = 10
+        /// If `detail` is 1, the loop wants to hear of each change of a key that the home shard has borrowed. Only with spread rules.
+        case trackBorrowed = 11
 
         // From it.
 
