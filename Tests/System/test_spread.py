@@ -242,6 +242,16 @@ def test_a_quota_bounds_all_shards_together(nodes, client):
         client.config_set("maxmemory-databases", "")
 
 
+def test_the_home_shard_regains_the_whole_quota_without_rules():
+    with harness.cluster(1, SETTINGS) as nodes:
+        spread(nodes, "--add", "cache:")
+        client, values = client_of(nodes), dict.fromkeys(KEYS, "x" * 10_000)
+        client.mset(values)
+        configure(nodes, "maxmemory-databases", "0:allkeys-lru:12mb")
+        spread(nodes, "--remove", "cache:")
+        assert client.dbsize() == len(values) and contents(client) == values
+
+
 def test_keys_survive_splits_and_restarts():
     with harness.cluster(3, (*SETTINGS[:-2], "cluster.shards=1", "cluster.shards-per-node=0", "cluster.join-delay=1s",
                              "cluster.balance-period=1s", "cluster.split-size=1mb")) as nodes:

@@ -24,6 +24,11 @@ extension Replicas {
                     quota: quota, at: shards[index].appliedIndex)
             }
             let position = local.memory.databases.position(of: database).index
+            // The spread rules change a shard's part.
+            if local.memory.databases[valueAt: position].allowance.limit != quota {
+                local.memory.databases[valueAt: position].allowance = Allowance(limit: quota)
+                local.memory.databases[valueAt: position].shortage = 0
+            }
             watch(database, at: position, of: index, now: now.boot)
             if isCatchingUp { local.memory.databases[valueAt: position].shortage = 0 }
             if quota > 0 { hasQuota = true }
@@ -148,8 +153,11 @@ extension StateMachine {
         guard quota > 0 else { return 0 }
         if let slot = database.slot {
             let spread = database == .whole(0) && spreadRules.isActive ? quota / 2 : 0
-            // Keys that move home must not evict others there.
-            if spread > 0, isHome, spreadRules.goal.isEmpty { return quota }
+            // A change from or to no rules has all keys here at one end, and may be cancelled.
+            if spread > 0, isHome, spreadRules.prefixes.isEmpty || spreadRules.nextPrefixes.isEmpty
+            {
+                return quota
+            }
             if spread == 0, !slots.serves(slot), keyCount(of: database) > 0 {
                 return part(ofQuota: quota, of: .sharded)
             }
