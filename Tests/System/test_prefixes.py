@@ -220,6 +220,19 @@ def test_flags_exactly_what_a_rule_refuses(sharded):
     assert refused == {prefix for prefix in requests if rows[f"{prefix}*"]["refused"]} == {"several:", "weight:", "listed:", "scanned:"}
 
 
+def test_the_elements_decide_what_a_sort_by_key_names_reaches(sharded):
+    sort = ("SORT", "people", "BY", "*->age")
+    with connect(sharded) as client:
+        run_all(client, [("SADD", "people", "person:1", "person:2"), ("HSET", "person:1", "age", 9), ("HSET", "person:2", "age", 3)])
+        _, rows = observe(sharded, lambda: run_all(client, [sort, ("GET", "cache:1"), ("HGET", "person:1", "age")]))
+        spread(sharded, "--add=cache:", "--add=person:")
+        refusal = client.run(*sort)
+        spread(sharded, "--remove=person:")
+        assert client.run(*sort) == harness.request(["person:2", "person:1"])
+    assert (rows["cache:*"]["refused"], rows["person:*"]["refused"]) == ([], ["SORT with a pattern"])
+    assert b"--remove 'person:'" in refusal
+
+
 def test_keeps_the_keys_of_dramatiq_before_a_worker_dies(sharded):
     broker = RedisBroker(host="127.0.0.1", port=sharded["plain_port"], namespace="work", maintenance_chance=0)
     with connect(sharded) as client:

@@ -41,6 +41,13 @@ extension LoopCore {
     }
 
     @inline(never)
+    mutating func sampleElementKeys(of request: borrowing Request, row: Int, on shard: ShardIndex) {
+        let command = services.executor.table.commands[row]
+        services.executor.keySampler.addElementKeys(
+            of: request, command, on: replicas.shards[shard].ownedMachine)
+    }
+
+    @inline(never)
     mutating func tickKeySampler(now: Instant) {
         services.executor.keySampler.closeIdleWindows(now: now)
         subscribers.noteListeners(using: &services)

@@ -241,6 +241,9 @@ extension LoopCore {
         if replicas.shards[shard].loan != nil {
             return holdBack(request, from: shard, for: requester, now: now)
         }
+        if services.executor.keySampler.isActive, location.database == KeySampler.database {
+            sampleElementKeys(of: request, row: row, on: shard)
+        }
         var terms = WriteTerms()
         if services.cluster.hasHadRules,
             let disposition = enterGate(

@@ -19,6 +19,7 @@ package struct KeySampler {
     private static let transactionLimit = 4096
     private static let waiterLimit = 512
     private static let sourceLimit = 1024
+    private static let elementLimit = 10_000
 
     package private(set) var isActive = false
     private var windows = SortedMap<UInt64, SamplingWindow>()
@@ -77,10 +78,35 @@ package struct KeySampler {
             transactions[connection, default: SampledKeys()].add(keysOf: request, command)
         }
         guard !command.categories.contains(.scripting) else { return }
-        add(SampledPattern.all(in: request, command), .pattern)
+        // Outside a transaction, the elements decide what a leading `*` reaches, and their shard samples them.
+        add(
+            SampledPattern.all(in: request, command).filter { isQueued || !$0.start.isEmpty },
+            .pattern)
         let usage: KeySamples.Usage =
             mayBlock && !isQueued ? .blocking : command.splitting == nil ? .command : .splittable
         for index in 0..<windows.count { add(request, row: row, command, usage, to: index) }
+    }
+
+    /// Samples the ``ElementKeys`` of a `SORT` that has reached its shard's leader. Ignores other requests.
+    package mutating func addElementKeys(
+        of request: borrowing Request, _ command: Command, on machine: StateMachine
+    ) {
+        guard command.behavior.reach == .anyKeys, command.categories.contains(.list) else { return }
+        var requests = RefusableRequests()
+        for pattern in SampledPattern.sortPatterns(in: request)
+        where pattern.first == UInt8(ascii: "*") {
+            let suffix = Array(pattern.dropFirst())
+            var count = 0
+            ElementKeys.forEach(
+                of: request[1], suffix: suffix.span, in: machine.numberedDatabases[0].keyspace
+            ) { name in
+                let key = Array(name.prefix(KeySamples.nameByteLimit))
+                requests.add(SampledPattern(command: command.fullName, key: key), .pattern)
+                count += 1
+                return count < Self.elementLimit
+            }
+        }
+        add(requests)
     }
 
     mutating func add(_ script: SampledScript) {

@@ -31,7 +31,7 @@ struct SampledPattern: Equatable, Sendable {
             starts = [Self.start(of: pattern)]
         } else if command.behavior.reach == .anyKeys, command.categories.contains(.list) {
             let keys = [KeySamples.name(of: request[1])] + values(of: "store", in: request)
-            for pattern in values(of: "by", in: request) + values(of: "get", in: request) {
+            for pattern in sortPatterns(in: request) {
                 guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }
                 let start = Array(pattern[..<star])
                 let tag = SlotID.hashTag(of: start.span)
@@ -45,6 +45,10 @@ struct SampledPattern: Equatable, Sendable {
             }
         }
         return starts.map { Self(command: command.fullName, start: $0) }
+    }
+
+    static func sortPatterns(in request: borrowing Request) -> [[UInt8]] {
+        values(of: "by", in: request) + values(of: "get", in: request)
     }
 
     private static func values(of option: String, in request: borrowing Request) -> [[UInt8]] {

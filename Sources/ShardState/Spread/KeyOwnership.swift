@@ -143,40 +143,30 @@ package struct KeyOwnership {
             let pattern = request[index]
             guard let star = pattern.indices.first(where: { pattern[$0] == UInt8(ascii: "*") })
             else { continue }
-            if star == 0, !isOfTransaction,
-                namesOnlyHomeKeys(
-                    request[1], suffix: pattern.extracting(1...),
-                    in: machine.numberedDatabases[0].keyspace)
-            {
-                if !machine.isHome { hasForeignKey = true }
+            let objection = "a pattern of SORT can't name spread keys of other shards"
+            guard star == 0, !isOfTransaction else {
+                add(keysBeginning: pattern.extracting(first: star), objection)
                 continue
             }
-            add(
-                keysBeginning: pattern.extracting(first: star),
-                "a pattern of SORT can't name spread keys of other shards")
+            if let rule = rule(ofElementsOf: request[1], suffix: pattern.extracting(1...)) {
+                refusal = .unservable(objection, rule: rule)
+            } else if !machine.isHome {
+                hasForeignKey = true
+            }
         }
     }
 
-    /// Object mappers sort collections of key names by `*->field`, which only the elements can tell from a spread key.
-    private func namesOnlyHomeKeys(
-        _ key: Span<UInt8>, suffix: Span<UInt8>, in keyspace: borrowing Keyspace
-    ) -> Bool {
-        let prefixes = (machine.spreadRules.prefixes + machine.spreadRules.nextPrefixes).map {
-            $0 == "*" ? [] : Array($0.utf8)
+    /// A rule that matches one of a collection's ``ElementKeys``.
+    private func rule(ofElementsOf key: Span<UInt8>, suffix: Span<UInt8>) -> String? {
+        let rules = machine.spreadRules.prefixes + machine.spreadRules.nextPrefixes
+        let prefixes = rules.map { $0 == "*" ? [] : Array($0.utf8) }
+        var found: Int?
+        ElementKeys.forEach(of: key, suffix: suffix, in: machine.numberedDatabases[0].keyspace) {
+            let start = $0.drop { $0 == UInt8(ascii: "{") }
+            found = prefixes.firstIndex { start.starts(with: $0) }
+            return found == nil
         }
-        let place = keyspace.locate(key, now: .min)
-        guard place.type?.isCollection == true else { return true }
-        let elements = keyspace.elements(at: place)
-        var (name, areHome): ([UInt8], Bool) = ([], true)
-        elements.forEach(at: 0..<elements.count) { element, _ in
-            name.removeAll(keepingCapacity: true)
-            name.append(copying: element)
-            name.append(copying: suffix)
-            let start = name.drop { $0 == UInt8(ascii: "{") }
-            areHome = !prefixes.contains { start.starts(with: $0) }
-            return areHome
-        }
-        return areHome
+        return found.map { rules[$0] }
     }
 
     private mutating func add(keysBeginning start: Span<UInt8>, _ objection: String) {
