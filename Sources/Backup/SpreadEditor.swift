@@ -20,6 +20,7 @@ package struct SpreadEditor {
         package let obstacle: String?
 
         package var prefixes: [String] { rules.goal }
+        package var isCancelled: Bool { rules.isCancelled }
         /// `nil` unless keys are moving.
         package var percentDone: Int? { rules.isChanging ? rules.percentDone : nil }
     }

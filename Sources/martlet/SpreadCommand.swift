@@ -53,10 +53,12 @@ struct SpreadCommand: ParsableCommand {
     }
 
     private static func progress(_ status: SpreadEditor.Status) -> String {
+        let (action, remedy) =
+            status.isCancelled
+            ? ("undoing the move", "fix that")
+            : ("moving", "fix that, or run martlet spread --cancel")
         let text =
-            "moving: \(status.percentDone ?? 100) % done, \(counted(status.movedCount, "key")) so far"
-        return status.obstacle.map {
-            "\(text); waiting (\($0)): fix that, or run martlet spread --cancel"
-        } ?? text
+            "\(action): \(status.percentDone ?? 100) % done, \(counted(status.movedCount, "key")) so far"
+        return status.obstacle.map { "\(text); waiting (\($0)): \(remedy)" } ?? text
     }
 }
