@@ -3,6 +3,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import time
 
 import pytest
 import redis
@@ -156,6 +157,10 @@ def test_go_redis_reads_through_a_kill_and_is_prompted_to_reload():
     with cluster(6, "raft.election-timeout=1s") as nodes:
         wait_listed(nodes)
         victim, survivor, _ = nodes.nodes
+        with connect(survivor) as admin:
+            assert admin.run("CONFIG", "SET", "cluster-balance", "no") == OK
+        # A shard that has left the victim in the last 3 s counts as failed over, and prompts no reload.
+        time.sleep(4)
         lost, kept = keys_led_by(victim)[0], keys_led_by(survivor)[0]
         with connect(survivor, GO_REDIS, True) as reader, connect(survivor, GO_REDIS) as client, \
                 connect(survivor, GO_REDIS) as pipeline, connect(survivor, "other", True) as other, connect(victim) as writer:
