@@ -250,6 +250,17 @@ extension Replicas {
         guard let row = services.executor.parseKept(bytes, into: &frame),
             case .read = services.executor.table.rows[row].kind(onOneShard: true)
         else { preconditionFailure("a read that was kept can't be read") }
+        if let number = context.waiter, let session = services.connections.session(ticket.session),
+            services.connections[session].isForwarded,
+            let found = services.executor.shardedStream(
+                in: Request(bytes: bytes, frame: frame), row: row, of: shards[shard].ownedMachine,
+                in: location.database, now: context.now), found.sharding.isReady
+        {
+            // The awaited key has become a sharded stream. The client's node resends the read to its partitions.
+            endWaitOfRead(number, on: shard, using: &services)
+            add(.notDone(ticket))
+            return true
+        }
         let reply = services.connections.beginReply(ticket)
         services.executor.calls.begin()
         let isAnswered = answer(

@@ -424,6 +424,8 @@ package enum ReplicaEvent: Sendable {
     case waits(ReplyTicket, request: [UInt8]?, number: UInt64?)
     /// A shard has done its part of a gather.
     case shardDone(gather: UInt64)
+    /// The same for a flush that has met sharded streams, with the shard's slots.
+    indirect case streamsFlushed(gather: UInt64, in: [ClosedRange<UInt16>])
     /// A `WAIT` is over on this loop: so many followers have what was written; `nil` when that can't be learned any
     /// more.
     case waited(gather: UInt64, followerCount: Int64?)

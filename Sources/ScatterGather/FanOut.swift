@@ -153,8 +153,23 @@ package struct FanOut {
         return StorePlan.catchingUp(request, command, slots: slots, answering: reply)
     }
 
-    /// Forgets the sharded stream, and plans to send the client's request to its key unchanged.
-    func planForOrdinaryKey(using services: inout LoopServices) -> ScatterPlan {
+    /// The rest of a flush of the sharded keyspace, if a shard has answered that it had parts of sharded streams.
+    mutating func stepAfterFlush(_ replies: SubrequestReplies, _ services: borrowing LoopServices)
+        -> PartitionStep?
+    {
+        guard case .allOK = merger, case .afterShardSplit = retry,
+            replies.error(isWrite: true) == nil,
+            ReplyMerger.decode(replies.output).contains(.integer(1))
+        else { return nil }
+        retry = nil
+        return PartitionFlush.finish(
+            on: services.cluster.shardSlots, flushed: [0...UInt16(SlotID.count - 1)])
+    }
+
+    /// Forgets the sharded stream, and plans to send the client's request, or `words` in its place, to its key.
+    func planForOrdinaryKey(as words: [[UInt8]]? = nil, using services: inout LoopServices)
+        -> ScatterPlan
+    {
         var frame = RequestFrame()
         guard case .asOrdinaryKey(let bytes, let keyIndex, let location) = retry,
             let row = services.executor.parseKept(bytes.span, into: &frame)
@@ -162,7 +177,8 @@ package struct FanOut {
         let request = Request(bytes: bytes.span, frame: frame)
         services.cluster.shardedStreams.forget(request[keyIndex], in: location.database)
         if services.executor.table.mayWait(request, row) { noteBlocked(using: &services) }
-        return ScatterPlan((0..<request.count).map { request.copy($0) }, at: [location], .same)
+        let own = (0..<request.count).map { request.copy($0) }
+        return ScatterPlan(words ?? own, at: [location], .same)
     }
 
     private mutating func requestThatMissedShards(_ services: borrowing LoopServices) -> [UInt8]? {

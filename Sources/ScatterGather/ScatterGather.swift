@@ -96,7 +96,8 @@ package struct ScatterGather: ~Copyable {
             && services.connections.isCancelled(fanOut.ticket)
         switch step {
         // A cancelled read must take no further entries.
-        case .ask where isCancelled, .awaitOne where isCancelled, .startAgain where isCancelled:
+        case .ask where isCancelled, .awaitOne where isCancelled, .startAgain where isCancelled,
+            .resume where isCancelled:
             services.withdraw(fanOut.ticket)
             return nil
         case .ask(let requests, let then) where requests.isEmpty:
@@ -130,10 +131,27 @@ package struct ScatterGather: ~Copyable {
         case .startAgain:
             let plan = fanOut.planForOrdinaryKey(using: &services)
             return scatter(plan, for: fanOut, now: now, using: &services)
+        case .resume(let words):
+            let plan = fanOut.planForOrdinaryKey(as: words, using: &services)
+            return scatter(plan, for: fanOut, now: now, using: &services)
         case .pass(let request, _):
             fanOut.merger = .step(step)
             return pass(request.words, for: fanOut, now: now, using: &services)
         }
+    }
+
+    /// Deletes the sharded streams that a cluster client's flush of `slots` has left incomplete, and then answers it.
+    package mutating func finishFlush(
+        of slots: [ClosedRange<UInt16>], for ticket: ReplyTicket, now: Moment,
+        using services: inout LoopServices
+    ) -> Effect? {
+        // The client's command is counted already.
+        let name = PartitionFlush.listing(at: SlotID(0)).words[0]
+        guard let row = services.executor.table.partitionRow(name.span) else {
+            preconditionFailure("the listing of sharded streams has no row")
+        }
+        let step = PartitionFlush.finish(on: services.cluster.shardSlots, flushed: slots)
+        return take(step, for: FanOut(ticket, row: row), now: now, using: &services)
     }
 
     /// Sends a subrequest behind the client's earlier ones. Its reply is the command's.
@@ -235,6 +253,9 @@ package struct ScatterGather: ~Copyable {
             case nil:
                 if let plan = fanOut.planAfterShardSplit(using: &services) {
                     return scatter(plan, for: fanOut, now: now, using: &services)
+                }
+                if let step = fanOut.stepAfterFlush(gathered, services) {
+                    return take(step, for: fanOut, now: now, using: &services)
                 }
                 fanOut.answer(merging: gathered, using: &services)
             }

@@ -87,15 +87,17 @@ package struct ScatterPlan {
             command == .scan
             ? [] : services.cluster.shardSlots.map { KeyLocation(slot: $0, database: zero) }
         switch command {
-        case .flushall:
+        case .flushall, .flushdb:
             try DatabaseCommands.checkFlushMode(request)
-            let all =
-                zero.isSharded
-                ? Self.databases.filter { $0.database != zero } + shards : Self.databases
-            self.init([Array("FLUSHDB".utf8)] + words[1...], at: all, .allOK)
-        case .flushdb:
-            try DatabaseCommands.checkFlushMode(request)
-            self.init(words, at: shards, .allOK)
+            let flush = [Array("FLUSHDB".utf8)] + words[1...]
+            let keepsNames =
+                zero.isSharded && services.cluster.directory.level >= ApplyLevel.wholeStreamFlush
+            var whole = command == .flushall ? Self.databases : []
+            if zero.isSharded { whole.removeAll { $0.database == zero } }
+            self.init(flush, at: whole, .allOK)
+            for shard in shards where zero.isSharded || command == .flushdb {
+                add(keepsNames ? PartitionFlush.requestKeepingNames : flush, at: shard)
+            }
         case .scan:
             let slots = services.cluster.range(of: try ScanRequest(parsing: request).cursor.slot)
             self.init(words, at: [KeyLocation(sharded: slots.upperBound)], .page(slots))

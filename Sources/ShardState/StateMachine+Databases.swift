@@ -131,14 +131,24 @@ extension StateMachine {
         numberedDatabases.reduce(keyspace.shownKeyCount) { $0 + $1.keyspace.shownKeyCount }
     }
 
-    /// Removes all keys of a database.
-    package func flush(_ database: DatabaseID) {
+    /// Applies a cluster client's flush.
+    ///
+    /// - Returns: Whether it met sharded streams, whose names stay until the client's node deletes them (``PartitionFlush``).
+    package func flush(_ database: DatabaseID, _ context: borrowing ExecutionContext) -> Bool {
         mayHaveGarbage = true
+        let (index, now) = (context.index, context.now)
+        var hadStreams = false
         withKeyspace(of: database) { keyspace in
             keyspace.changes.areHeard = isHeard
-            keyspace.removeAll()
+            if level >= ApplyLevel.wholeStreamFlush {
+                keyspace.version = UInt32(truncatingIfNeeded: index)
+                hadStreams = PartitionFlush.removeAllButNames(from: &keyspace, now: now)
+            } else {
+                keyspace.removeAll()
+            }
             local?.audience.note(keyspace.changes, in: database)
         }
+        return hadStreams
     }
 
     package func withKeyspace(of database: DatabaseID, _ body: (inout Keyspace) -> Void) {

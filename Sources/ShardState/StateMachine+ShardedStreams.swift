@@ -6,6 +6,8 @@ import Topology
 extension ApplyLevel {
     /// Numbered databases have sharded streams.
     package static var numberedStreams: UInt16 { 15 }
+    /// A flush of the sharded keyspace deletes a sharded stream as a whole.
+    package static var wholeStreamFlush: UInt16 { 15 }
 }
 
 /// The names of sharded streams, in all of a shard's databases.

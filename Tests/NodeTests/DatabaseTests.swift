@@ -1,3 +1,4 @@
+import Commands
 import Keyspace
 import Primitives
 import Testing
@@ -53,7 +54,7 @@ import Testing
         while !isWhole {
             Self.set("k\(step)", "changed", in: &machine.numberedDatabases[3].keyspace)
             Self.set("new\(step)", "new", in: &machine.numberedDatabases[4].keyspace)
-            if step == 2 { machine.flush(.whole(9)) }
+            if step == 2 { _ = machine.flush(.whole(9), ExecutionContext(now: 0)) }
             step += 1
             isWhole = machine.continueSnapshot(byteBudget: 500)
             for block in machine.takeSnapshotBlocks() { bytes += writer.block(block) }
@@ -87,7 +88,7 @@ import Testing
         Self.set("k1", "other", in: &other.numberedDatabases[3].keyspace)
         #expect(try digest(other) != one)
         let moved = Self.filled()
-        moved.flush(.whole(9))
+        _ = moved.flush(.whole(9), ExecutionContext(now: 0))
         let large = String(repeating: "x", count: 100_000)
         Self.set("large", large, in: &moved.numberedDatabases[8].keyspace)
         #expect(try digest(moved) != one)

@@ -54,10 +54,17 @@ def await_keys(nodes: LocalCluster, expected: list[int]) -> None:
     wait_until(lambda: stored_keys(nodes) == expected, 30, lambda: f"{stored_keys(nodes)} is {expected}")
 
 
+def settle_leaders(nodes: LocalCluster) -> None:
+    """Waits until each node leads a shard. A cluster client's flush misses a node that led none when it connected."""
+    for number in (1, 2, 3):
+        nodes.wait_leads(number)
+
+
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LocalCluster]:
     with harness.cluster(3, (*SETTINGS, "cluster.shards=4", "journal.segment-size=4mb", "journal.retention=1d",
                              "journal.retention-min-free=1mb")) as nodes:
+        settle_leaders(nodes)
         yield nodes
 
 
@@ -156,12 +163,12 @@ def test_a_refused_flushall_clears_no_database(nodes: LocalCluster) -> None:
     await_keys(nodes, [0, 0, 0, 0])
 
 
-@pytest.mark.parametrize("is_spread", [False, True])
-def test_a_stream_created_during_a_flush_is_whole_or_gone(is_spread: bool) -> None:
-    with harness.cluster(3, (*SETTINGS, "cluster.shards=4")) as nodes, concurrent.futures.ThreadPoolExecutor(1) as pool:
-        for number in (1, 2, 3):
-            nodes.wait_leads(number)
-        if is_spread:
+@pytest.mark.parametrize("database", ["whole", "spread", "sharded"])
+def test_a_stream_created_during_a_flush_is_whole_or_gone(database: str) -> None:
+    settings = (*SETTINGS, "cluster.shards=4", *["plain.database0=sharded"] * (database == "sharded"))
+    with harness.cluster(3, settings) as nodes, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        settle_leaders(nodes)
+        if database == "spread":
             martlet("spread", connect(nodes), "--add", "log:")
         home = pipelines.leader_of(nodes)
         paused, live = {1, 2, 3} - {home}
@@ -191,6 +198,59 @@ def test_a_stream_created_during_a_flush_is_whole_or_gone(is_spread: bool) -> No
         assert client.xrange(new) == [(added, {"user": "1"})]
         assert client.flushdb() and client.dbsize() == 0
         await_keys(nodes, [0, 0, 0, 0])
+
+
+def wait_blocked(client: redis.Redis) -> None:
+    wait_until(lambda: client.info("clients")["blocked_clients"] > 0, 30, "the reader blocks")
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_a_blocked_reader_follows_the_creation_of_its_stream(nodes: LocalCluster, number: int) -> None:
+    client = client_of(nodes, number)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        read = pool.submit(client.xread, {"awaited": "$"}, block=20_000)
+        wait_blocked(client)
+        client_of(nodes).execute_command("STREAM.SET", "awaited", "PARTITIONS", 8, "BY", "user")
+        added = client_of(nodes).xadd("awaited", {"user": 1})
+        assert read.result() == [["awaited", [(added, {"user": "1"})]]]
+
+
+@pytest.mark.parametrize("deletion", ["DEL tailed", "FLUSHDB"])
+def test_blocked_readers_outlast_a_deletion_as_on_an_ordinary_stream(nodes: LocalCluster, deletion: str) -> None:
+    client, other = client_of(nodes, 2), client_of(nodes, 3)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        fill(client, name="tailed")
+        client.xgroup_create("tailed", "workers")
+        taken = pool.submit(other.xreadgroup, "workers", "ann", {"tailed": ">"}, block=20_000)
+        wait_blocked(other)
+        client.execute_command(deletion)
+        with pytest.raises(redis.ResponseError, match="NOGROUP"):
+            taken.result()
+
+        fill(client, name="tailed")
+        read = pool.submit(other.xread, {"tailed": "$"}, block=20_000)
+        wait_blocked(other)
+        _, added = client.pipeline(transaction=False).execute_command(deletion).xadd("tailed", {"user": 1}).execute()
+        assert read.result() == [["tailed", [(added, {"user": "1"})]]]
+
+
+@pytest.mark.parametrize("flushed", ["name", "partitions"])
+def test_the_flush_of_one_node_deletes_a_stream_as_a_whole(flushed: str) -> None:
+    with harness.cluster(3, (*SETTINGS, "cluster.shards=3", "plain.database0=sharded")) as nodes:
+        settle_leaders(nodes)
+        client = client_of(nodes, 3)
+        with nodes.connect(1) as first, nodes.connect(2) as second:
+            name, kept = itertools.islice((key for number in range(99) if b"MOVED" not in first.run("GET", key := f"log:{number}")), 2)
+            fill(client, name=name)
+            client.execute_command("STREAM.SET", kept, "PARTITIONS", 1, "BY", "user")
+            assert (first if flushed == "name" else second).run("FLUSHALL") == b"+OK\r\n"
+        assert sorted(client.keys()) == ([] if flushed == "name" else [kept, f"{{{kept}}}:dead"])
+        # This node still has the layout.
+        added = [client.xadd(name, {"user": user}) for user in range(16)]
+        assert [id for id, _ in client_of(nodes, 2).xrange(name)] == added
+        fill(client, name="other")
+        assert client.flushdb() and client.keys() == []
+        await_keys(nodes, [0, 0, 0])
 
 
 def test_flushdb_deletes_many_streams(nodes: LocalCluster) -> None:

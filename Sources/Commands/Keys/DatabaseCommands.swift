@@ -49,6 +49,10 @@ package enum DatabaseCommands {
     }
 
     static let flushdb: WriteBody = { keyspace, request, context, reply throws(CommandError) in
+        if PartitionFlush.keepsNames(request, context) {
+            let hadStreams = PartitionFlush.removeAllButNames(from: &keyspace, now: context.now)
+            return hadStreams ? reply.integer(1) : reply.ok()
+        }
         try checkFlushMode(request)
         // A flush of several shards names another slot than the database's.
         if keyspace.shardedStreamCount > 0, let own = context.database.slot,

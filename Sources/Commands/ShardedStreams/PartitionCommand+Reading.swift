@@ -130,7 +130,14 @@ extension PartitionCommand {
                     .map { Array($0.utf8) } + [max(last, lastIDs[partition]).text]
                 return stream.request(partition, words, keyIndex: 6)
             }
-            return awaitOne(of: requests) { _, now in
+            // `$` must keep its meaning, and the time keeps running.
+            let resume: @Sendable (Int64) -> PartitionStep = { [key = stream.key] now in
+                let count = limit < .max ? ["COUNT", "\(limit)"] : []
+                let words =
+                    ["XREAD"] + count + ["BLOCK", Self.rest(until: deadline, now), "STREAMS"]
+                return .resume(as: words.map { Array($0.utf8) } + [key, last.text])
+            }
+            return awaitOne(of: requests, afterDeletion: resume) { _, now in
                 read(after: last, limit, until: deadline, version)
             }
         }
@@ -218,10 +225,12 @@ extension PartitionCommand {
 
     /// Waits at all partitions, until one has something, or the time is over.
     func awaitOne(
-        of requests: [PartitionRequest], then: @escaping @Sendable (Int, Int64) -> PartitionStep
+        of requests: [PartitionRequest],
+        afterDeletion: @escaping @Sendable (Int64) -> PartitionStep,
+        then: @escaping @Sendable (Int, Int64) -> PartitionStep
     ) -> PartitionStep {
         .awaitOne(of: requests) { partition, reply, now in
-            if reply.isOfGonePartition { return stream.lookAgain() }
+            if reply.isOfGonePartition { return stream.awaitDeletion(then: afterDeletion) }
             switch reply {
             case .null, .error: return .answer(reply)
             default: return then(partition, now)
@@ -234,7 +243,7 @@ extension PartitionCommand {
         let words =
             ["XREAD", "BLOCK", "20", "STREAMS", ""].map { Array($0.utf8) } + [StreamID.largest.text]
         return .awaitOne(of: [stream.request(0, words, keyIndex: 4)]) { _, reply, now in
-            reply.isOfGonePartition ? stream.lookAgain() : then(now)
+            reply.isOfGonePartition ? stream.awaitDeletion { _ in .startAgain } : then(now)
         }
     }
 
@@ -283,7 +292,9 @@ private struct GroupReadingOfPartitions: Sendable {
             // In front of `STREAMS`.
             waiting.words.insert(contentsOf: time, at: waiting.keyIndex - 1)
             waiting.keyIndex += 2
-            return command.awaitOne(of: waiting.requests) { partition, _ in
+            return command.awaitOne(of: waiting.requests) { _ in
+                .startAgain
+            } then: { partition, _ in
                 take(from: partition, missCount: missCount + 1)
             }
         }

@@ -2,7 +2,7 @@ import Keyspace
 import Primitives
 import RESP
 
-/// The flush of a numbered database on several shards, which may have sharded streams.
+/// The flush of a database on several shards, which may have sharded streams.
 ///
 /// Invariant: a complete stream's name outlives its partitions, or nodes with a cached layout would append to a stream that is gone.
 /// A stream can be created between the flushes of two shards, so these keep the names. The streams are then deleted as by `DEL`.
@@ -10,7 +10,27 @@ package enum PartitionFlush {
     /// How many streams are deleted in one round.
     private static let batchLimit = 32
 
-    /// Flushes a database without spread rules, given a slot of each shard.
+    /// A shard's part of a standalone client's flush of the sharded keyspace. The reply is 1 if ``finish(on:flushed:)`` must follow.
+    package static var requestKeepingNames: [[UInt8]] {
+        ["FLUSHDB", "KEEPNAMES"].map { Array($0.utf8) }
+    }
+
+    /// Completes a flush of the sharded keyspace: deletes the streams with a partition in the `flushed` slots.
+    ///
+    /// `shards` has a slot of each shard, because a stream's name may be on one that was not flushed.
+    package static func finish(on shards: [SlotID], flushed: [ClosedRange<UInt16>])
+        -> PartitionStep
+    {
+        ask(shards.map { listing(at: $0) }) { listings in
+            deleteStreams(in: listings) { stream in
+                stream.requestsToDelete().contains { partition in
+                    flushed.contains { $0.contains(partition.slot.rawValue) }
+                }
+            }
+        }
+    }
+
+    /// Flushes a numbered database without spread rules, given a slot of each shard.
     package static func begin(home: SlotID, after others: [SlotID]) -> PartitionStep {
         let words = [Array("FLUSHDB".utf8)]
         return .ask(others.map { PartitionRequest(slot: $0, words: words) }) { replies, _ in
@@ -34,7 +54,9 @@ package enum PartitionFlush {
     }
 
     /// Completes a flush, given the replies to ``listing(at:)`` from after all shards were flushed.
-    package static func deleteStreams(in listings: [Reply]) -> PartitionStep {
+    package static func deleteStreams(
+        in listings: [Reply], where isFlushed: (ShardedStream) -> Bool = { _ in true }
+    ) -> PartitionStep {
         var streams: [ShardedStream] = []
         for pair in listings.flatMap({ $0.elements ?? [] }) {
             guard case .bulk(let key)? = pair.elements?.first,
@@ -43,7 +65,7 @@ package enum PartitionFlush {
             else { return .answer(.error(CommandError.partlyDone.text)) }
             streams.append(ShardedStream(key.span, sharding))
         }
-        return delete(streams[...])
+        return delete(streams.filter(isFlushed)[...])
     }
 
     private static func delete(_ streams: ArraySlice<ShardedStream>) -> PartitionStep {
@@ -81,8 +103,21 @@ package enum PartitionFlush {
         }
     }
 
+    /// Whether a `FLUSHDB` is ``requestKeepingNames``. Clients reach a shard with theirs only in scripts and transactions.
+    static func keepsNames(_ request: borrowing Request, _ context: borrowing ExecutionContext)
+        -> Bool
+    {
+        guard context.database.isSharded, context.mayWait, !context.isInScript, request.count == 2
+        else { return false }
+        return request.copy(1) == requestKeepingNames[1]
+    }
+
     /// Removes all keys but the names of sharded streams and of their dead letters.
-    static func removeAllButNames(from keyspace: inout Keyspace, now: Int64) {
+    ///
+    /// - Returns: Whether there was a name or a partition.
+    @discardableResult
+    package static func removeAllButNames(from keyspace: inout Keyspace, now: Int64) -> Bool {
+        let hadPartitions = keyspace.partitionCount > 0
         let names = keyspace.shardedStreamNames(now: now)
         var kept: [(key: [UInt8], layout: [UInt8], deadline: Int64)] = []
         for key in names + names.compactMap({ Keyspace.deadLetterKey(of: $0.span) }) {
@@ -97,5 +132,6 @@ package enum PartitionFlush {
             keyspace.setBytes(layout.span, .sharding, of: key.span, at: &place, deadline: deadline)
         }
         keyspace.changes.areHeard = areHeard
+        return hadPartitions || !kept.isEmpty
     }
 }

@@ -15,8 +15,8 @@ package enum PartitionRequests {
         row("SHARDING-READY key incarnation", flags: [.write], .write(ready)),
         row("SHARDING-GET key", flags: [.readonly], on: .follower, .read(get)),
         row(
-            "SHARDING-AWAIT key incarnation [BLOCK milliseconds]", flags: [.readonly, .blocking],
-            .read(awaitReady)),
+            "SHARDING-AWAIT key incarnation [BLOCK milliseconds] [DELETION]",
+            flags: [.readonly, .blocking], .read(awaitReady)),
         row("SHARDING-EXPIRE key incarnation deadline:integer", flags: [.write], .write(expire)),
         row("SHARDING-END key incarnation", flags: [.write], .write(end)),
         row("SHARDING-LIST key", flags: [.readonly], .read(PartitionFlush.list)),
@@ -122,11 +122,13 @@ package enum PartitionRequests {
     /// After so long, an attempt counts as given up.
     private static let attemptMilliseconds: Int64 = 5000
 
-    /// Waits for the end of another's attempt, or until the key holds something else.
+    /// Waits until the key holds something else or, without `DELETION`, until the stream is complete.
     private static let awaitReady: ReadBody = {
         keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
-        if let known = known(request, at: place, in: keyspace), !known.isReady {
+        if let known = known(request, at: place, in: keyspace),
+            !known.isReady || request.count > 5
+        {
             let time = request.count > 4 ? try request[4].integerArgument() : 0
             return context.waitOrGiveUp(time, &reply)
         }

@@ -17,6 +17,8 @@ package indirect enum PartitionStep: Sendable {
     case pass(PartitionRequest, otherwise: @Sendable () -> PartitionStep)
     /// The stream isn't the one that was known: the command is to be done like one on any key.
     case startAgain
+    /// The same for a blocked reader, which continues with this request.
+    case resume(as: [[UInt8]])
 }
 
 /// A request to a partition, or to the stream's own key.
@@ -132,6 +134,7 @@ package struct ShardedStream: Sendable {
     /// Asks the stream's own key whether it is still the same stream. If it is though a partition isn't there, it is being
     /// deleted.
     func lookAgain(
+        ifGone: PartitionStep = .startAgain,
         then: @escaping @Sendable () -> PartitionStep = {
             .answer(.error(CommandError.streamIsGoing.text))
         }
@@ -140,9 +143,17 @@ package struct ShardedStream: Sendable {
             if case .error(let text)? = replies.first { return .answer(.error(text)) }
             guard case .bulk(let bytes)? = replies.first,
                 StreamSharding(bytes.span)?.incarnation == incarnation
-            else { return .startAgain }
+            else { return ifGone }
             return then()
         }
+    }
+
+    /// Waits until the name follows a blocked reader's deleted partition. `then` gets the time.
+    func awaitDeletion(then: @escaping @Sendable (Int64) -> PartitionStep) -> PartitionStep {
+        let waiting = request(
+            "SHARDING-AWAIT", incarnation, Array("BLOCK".utf8), Array("1000".utf8),
+            Array("DELETION".utf8))
+        return .awaitOne(of: [waiting]) { _, _, now in lookAgain(ifGone: then(now)) }
     }
 
     /// Whether a reply says that the partition isn't there that was asked.

@@ -44,14 +44,17 @@ extension StreamCommands {
         }
     }
 
-    /// A reader goes on waiting while its key holds something else than a stream.
+    /// A blocked reader keeps waiting while its key has another type. A sharded stream counts as absent until it is complete.
     private static func locate(
         _ key: Span<UInt8>, in keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) throws(CommandError) -> StreamPlace? {
         do throws(CommandError) {
             return try context.locateStream(key, in: keyspace)
         } catch {
-            guard context.waiter != nil else { throw error }
+            if error == .wrongType, context.waiter != nil { return nil }
+            guard error == .becameSharded else { throw error }
+            let place = keyspace.locate(key, now: .min)
+            guard StreamSharding(keyspace.bytes(at: place))?.isReady == false else { throw error }
             return nil
         }
     }
@@ -91,7 +94,7 @@ extension StreamCommands {
                 bytes.append(argument: request[index])
                 continue
             }
-            let place = try context.locateStream(request[key], in: keyspace)
+            let place = try locate(request[key], in: keyspace, &context)
             let id = place.map { keyspace[$0].lastID } ?? .smallest
             bytes.append(argument: StreamIDText(id).bytes)
             isChanged = true

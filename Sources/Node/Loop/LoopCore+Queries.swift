@@ -207,6 +207,12 @@ extension LoopCore {
         {
             return pauseCoordinator.receive(report, of: id)
         }
+        if query.error == nil, case .flushedStreams(let slots) = query.result {
+            let now = services.executor.present
+            return perform(
+                gathers.finishFlush(of: slots, for: query.ticket, now: now, using: &services),
+                now: now)
+        }
         let reply = services.connections.beginReply(query.ticket)
         if let error = query.error {
             services.connections.writer.error(error)

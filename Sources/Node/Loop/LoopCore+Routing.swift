@@ -358,6 +358,7 @@ extension LoopCore {
     ) -> Disposition? {
         let use = services.executor.table.rows[row].shardedUse
         if case .home = use { return nil }
+        if use == .xread, !sharding.isReady { return nil }
         // Partitions asked from here would leave no receipt.
         if sharding.isReady
             || use == .delete && services.connections[requester.session].pinnedAttempt != 0,

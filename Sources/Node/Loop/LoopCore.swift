@@ -308,6 +308,8 @@ package struct LoopCore: ~Copyable {
             case .settled(let attempts): settler.noteApplied(attempts)
             case .saved(let number): finishPart(number)
             case .shardDone(let number): finishPart(number, mayBeDone: true)
+            case .streamsFlushed(let number, let slots):
+                finishPart(number, .flushedStreams(slots), mayBeDone: true)
             case .shardFailed(let number, let text, let mayBeDone):
                 finishPart(number, failure: text, mayBeDone: mayBeDone)
             }

@@ -494,11 +494,17 @@ struct EntryApplier {
                     for: pending, tag: tag, isFollowed: isFollowed, &host, &services)
             }
             if kind == .flushDatabase {
-                machine.flush(location.database)
+                let hadStreams = machine.flush(location.database, applying.context)
                 blocked.serve(
                     for: machine.takeChanges(in: location.database), &applying.context, &host,
                     &services)
-                if let pending { host.add(.shardDone(gather: pending.gather)) }
+                if let pending {
+                    host.add(
+                        hadStreams
+                            ? .streamsFlushed(
+                                gather: pending.gather, in: machine.slots.ranges.map(\.slots))
+                            : .shardDone(gather: pending.gather))
+                }
             } else if kind == .joined {
                 machine.runRequestInParts(on: location.database) { whole in
                     services.executor.workInTurn += whole.count

@@ -129,6 +129,8 @@ package enum QueryResult: Sendable {
     case subscriptions([Census.Count])
     case client(NodeConnection)
     case pause(PauseReport)
+    /// The slots of the flushed shards that had parts of sharded streams.
+    case flushedStreams([ClosedRange<UInt16>])
 
     /// Adds another loop's answer to the same query.
     package mutating func add(_ other: Self) {
@@ -153,6 +155,8 @@ package enum QueryResult: Sendable {
             self = .pause(sum)
         case (.logSyncs(let left), .logSyncs(let right)): self = .logSyncs(left + right)
         case (.loans(let left), .loans(let right)): self = .loans(left + right)
+        case (.flushedStreams(let left), .flushedStreams(let right)):
+            self = .flushedStreams(left + right)
         case (.clients(let left), .clients(let right)): self = .clients(left + right)
         case (.slowEntries(var sum), .slowEntries(let part)):
             sum.add(part)
