@@ -26,7 +26,7 @@ import Testing
     private func run(
         _ script: String, on engine: LuaEngine = LuaEngine { _, _ in true }, limit: Int = 4_000_000,
         isAnswered: Bool = true, garbage: LuaEngine.Garbage = .kept, isLibrary: Bool = false,
-        adjust: (inout LuaEngine.Job) -> Void = { _ in }, observe: ([UInt8]) -> Void = { _ in }
+        adjust: (inout LuaEngine.Job) -> Void = { _ in }, observe: (([UInt8]) -> Void)? = nil
     ) throws -> End {
         let program: LuaProgram
         do throws(LuaEngine.Refusal) {
@@ -45,7 +45,7 @@ import Testing
         adjust(&job)
         let (ending, work) = engine.run(job, Request(bytes: bytes.span, frame: frame), into: &reply)
         { request, answer in
-            observe(request.indices.map { request[$0] })
+            observe?(request.indices.map { request[$0] })
             answer.ok()
             return 30
         }
