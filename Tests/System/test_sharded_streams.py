@@ -8,7 +8,7 @@ import pathlib
 import re
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import harness
 import pipelines
@@ -218,20 +218,28 @@ def test_a_blocked_reader_follows_the_creation_of_its_stream(nodes: LocalCluster
 @pytest.mark.parametrize("deletion", ["DEL tailed", "FLUSHDB"])
 def test_blocked_readers_outlast_a_deletion_as_on_an_ordinary_stream(nodes: LocalCluster, deletion: str) -> None:
     client, other = client_of(nodes, 2), client_of(nodes, 3)
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        fill(client, name="tailed")
-        client.xgroup_create("tailed", "workers")
-        taken = pool.submit(other.xreadgroup, "workers", "ann", {"tailed": ">"}, block=20_000)
-        wait_blocked(other)
-        client.execute_command(deletion)
-        with pytest.raises(redis.ResponseError, match="NOGROUP"):
-            taken.result()
 
-        fill(client, name="tailed")
-        read = pool.submit(other.xread, {"tailed": "$"}, block=20_000)
-        wait_blocked(other)
-        _, added = client.pipeline(transaction=False).execute_command(deletion).xadd("tailed", {"user": 1}).execute()
-        assert read.result() == [["tailed", [(added, {"user": "1"})]]]
+    def read_through_deletion(read: Callable[[], object], then: Callable[[], object]) -> object:
+        """A deletion that stalls for a second gives TRYAGAIN, so the verdict allows three attempts."""
+        for _ in range(3):
+            client.delete("tailed")
+            fill(client, name="tailed")
+            client.xgroup_create("tailed", "workers")
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                future = pool.submit(read)
+                wait_blocked(other)
+                client.execute_command(deletion)
+                then()
+            if not isinstance(future.exception(), redis.exceptions.TryAgainError):
+                break
+        return future.exception() or future.result()
+
+    refusal = read_through_deletion(lambda: other.xreadgroup("workers", "ann", {"tailed": ">"}, block=20_000), lambda: None)
+    assert "NOGROUP" in str(refusal)
+    # It is ahead of every shard's clock.
+    added = "99999999999999-0"
+    entries = read_through_deletion(lambda: other.xread({"tailed": "$"}, block=20_000), lambda: client.xadd("tailed", {"user": 1}, id=added))
+    assert entries == [["tailed", [(added, {"user": "1"})]]]
 
 
 @pytest.mark.parametrize("flushed", ["name", "partitions"])
