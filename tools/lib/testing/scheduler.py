@@ -139,9 +139,11 @@ class Scheduler:
     def run(self) -> dict[Job, Outcome]:
         """The outcomes of the jobs that ran."""
         try:
+            has_freed_slot = True
             while True:
-                if not self._is_cancelled:
+                if has_freed_slot and not self._is_cancelled:
                     self._start_ready_jobs()
+                has_freed_slot = False
                 if not self._running:
                     return self._outcomes
                 time.sleep(0.1)
@@ -151,6 +153,7 @@ class Scheduler:
                     if outcome := process.poll():
                         self._running.remove(process)
                         self._outcomes[process.job] = outcome
+                        has_freed_slot = True
         finally:
             for process in self._running:
                 process.interrupt()
