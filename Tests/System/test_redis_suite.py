@@ -24,7 +24,8 @@ UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "ty
          "querybuf", "pause", "scripting", "functions", "pubsub", "pubsubshard", "tracking", "introspection",
          "introspection-2", "obuf-limits", "lazyfree", "maxmemory", "slowlog"]
 # Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
-SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits"]
+SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits", "type/zset", "type/set", "type/stream",
+           "sort", "scan", "maxmemory"]
 QUICK_SPREAD = ["keyspace", "multi"]
 # This unit expects used_memory to follow each write within 4 KB, and a follower applies a write after its acknowledgment.
 # So it gets a node that forwards nothing.
