@@ -117,9 +117,18 @@ extension PartitionCommand {
         return entries(from: next, to: .largest, limit: limit) { entries, lastIDs, now in
             guard entries.isEmpty else { return answer(entries, version) }
             guard let deadline, now < deadline else { return .answer(.null) }
+            // `$` must keep its meaning, and the time keeps running.
+            let resume: @Sendable (Int64) -> PartitionStep = { [key = stream.key] now in
+                let count = limit < .max ? ["COUNT", "\(limit)"] : []
+                let words =
+                    ["XREAD"] + count + ["BLOCK", Self.rest(until: deadline, now), "STREAMS"]
+                return .resume(as: words.map { Array($0.utf8) } + [key, last.text])
+            }
             // Some may have newer ones, which are answered once the others have got as far. That is soon.
             guard lastIDs.min() == lastIDs.max() else {
-                return pause { _ in read(after: last, limit, until: deadline, version) }
+                return pause(afterDeletion: resume) { _ in
+                    read(after: last, limit, until: deadline, version)
+                }
             }
             let requests = lastIDs.indices.map { partition in
                 let words =
@@ -129,13 +138,6 @@ extension PartitionCommand {
                     ]
                     .map { Array($0.utf8) } + [max(last, lastIDs[partition]).text]
                 return stream.request(partition, words, keyIndex: 6)
-            }
-            // `$` must keep its meaning, and the time keeps running.
-            let resume: @Sendable (Int64) -> PartitionStep = { [key = stream.key] now in
-                let count = limit < .max ? ["COUNT", "\(limit)"] : []
-                let words =
-                    ["XREAD"] + count + ["BLOCK", Self.rest(until: deadline, now), "STREAMS"]
-                return .resume(as: words.map { Array($0.utf8) } + [key, last.text])
             }
             return awaitOne(of: requests, afterDeletion: resume) { _, now in
                 read(after: last, limit, until: deadline, version)
@@ -239,11 +241,14 @@ extension PartitionCommand {
     }
 
     /// Lets some time pass.
-    func pause(then: @escaping @Sendable (Int64) -> PartitionStep) -> PartitionStep {
+    func pause(
+        afterDeletion: @escaping @Sendable (Int64) -> PartitionStep,
+        then: @escaping @Sendable (Int64) -> PartitionStep
+    ) -> PartitionStep {
         let words =
             ["XREAD", "BLOCK", "20", "STREAMS", ""].map { Array($0.utf8) } + [StreamID.largest.text]
         return .awaitOne(of: [stream.request(0, words, keyIndex: 4)]) { _, reply, now in
-            reply.isOfGonePartition ? stream.awaitDeletion { _ in .startAgain } : then(now)
+            reply.isOfGonePartition ? stream.awaitDeletion(then: afterDeletion) : then(now)
         }
     }
 
@@ -285,7 +290,11 @@ private struct GroupReadingOfPartitions: Sendable {
             guard now < deadline else { return .answer(.null) }
             // Others were faster again and again, or limits hold the entries back in a way that only the group knows.
             guard missCount % 3 < 2 else {
-                return command.pause { lookForOthers(than: partition, missCount + 1, now: $0) }
+                return command.pause { _ in
+                    .startAgain
+                } then: {
+                    lookForOthers(than: partition, missCount + 1, now: $0)
+                }
             }
             var waiting = asking
             let time = ["BLOCK", PartitionCommand.rest(until: deadline, now)].map { Array($0.utf8) }
