@@ -15,6 +15,13 @@ extension Keyspace {
             table: tables.address(of: index), hash: Entry.hash(of: key, secret: hashSecret))
     }
 
+    /// The same for many keys of one slot.
+    package func prefetchTable(of slot: SlotID) -> TableAhead {
+        let index = table(of: slot)
+        tables.prefetch(index)
+        return unsafe TableAhead(table: tables.address(of: index), secret: hashSecret)
+    }
+
     /// Second step: loads the key's bucket in the table.
     package func prefetchBucket(slot: SlotID, hash: UInt64) {
         tables[table(of: slot)].prefetchBucket(hash)
@@ -23,6 +30,22 @@ extension Keyspace {
     /// Third step: loads the entry that the bucket points at, if there is one.
     package func prefetchEntry(slot: SlotID, hash: UInt64) {
         tables[table(of: slot)].prefetchEntry(hash)
+    }
+}
+
+/// A slot's table that is being loaded. Unlike its keyspace, it needs no reference counting; as safe as a ``KeyAhead``.
+@safe package struct TableAhead {
+    private let table: UnsafePointer<EntryTable>
+    private let secret: UInt64
+
+    fileprivate init(table: UnsafePointer<EntryTable>, secret: UInt64) {
+        unsafe self.table = table
+        self.secret = secret
+    }
+
+    @inline(always)
+    package func key(_ name: Span<UInt8>) -> KeyAhead {
+        unsafe KeyAhead(table: table, hash: Entry.hash(of: name, secret: secret))
     }
 }
 

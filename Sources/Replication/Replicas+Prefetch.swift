@@ -25,7 +25,7 @@ extension Replicas {
         var recent = RecentCommands()
         let hasRules = services.cluster.routesByRules(database)
         let fixedSlot = hasRules ? nil : database.slot
-        let numbered = hasRules ? nil : numberedDatabase(database)
+        let numbered = hasRules ? nil : prefetchTable(of: database)
         let byteLimit = services.settings.limits.writeByteCount
         while !ahead.isFull, used < bytes.count {
             let rest = bytes.extracting(droppingFirst: used)
@@ -75,7 +75,7 @@ extension Replicas {
                 if fixedSlot == nil { hints.slot = slot }
                 if needsKey {
                     if let numbered {
-                        keys.append(numbered.keyspace.prefetchTable(of: name, slot: slot))
+                        keys.append(numbered.key(name))
                     } else if fixedSlot == nil {
                         let location = KeyLocation(slot: slot, database: database)
                         keys.append(prefetchTable(of: name, at: location))
@@ -173,13 +173,13 @@ extension Replicas {
         return shards[shard].withMachine { $0.prefetchTable(of: name, at: location) }
     }
 
-    /// This event loop's replica of a numbered database, if it is ready.
+    /// The table of a numbered database, if this event loop has a replica that is ready.
     @inline(always)
-    private func numberedDatabase(_ database: DatabaseID) -> NumberedDatabase? {
+    private func prefetchTable(of database: DatabaseID) -> TableAhead? {
         guard let number = database.number, let slot = database.slot,
             let shard = readyShard(of: slot)
         else { return nil }
-        return shards[shard].ownedMachine.numberedDatabases[number]
+        return shards[shard].ownedMachine.numberedDatabases[number].keyspace.prefetchTable(of: slot)
     }
 
     @inline(__always)

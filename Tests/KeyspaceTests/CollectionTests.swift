@@ -39,6 +39,7 @@ private struct Pair: ~Copyable {
     var random: SeededGenerator
     let type: ValueType
     let size: Int
+    var hasLongMembers = true
 
     init(_ type: ValueType, size: Int) {
         (self.type, self.size) = (type, size)
@@ -49,6 +50,7 @@ private struct Pair: ~Copyable {
         let number = random.below(2 * size)
         var length = [0, 1, 45, size > 1000 ? 240 : 3][number % 4]
         if number % 500 == 499 { length = number % 3 == 0 ? 20_000 : 1500 }
+        if !hasLongMembers { length %= 30 }
         return Array(repeating: UInt8(ascii: "m"), count: length) + Array("\(number)".utf8)
     }
 
@@ -110,6 +112,18 @@ private struct Pair: ~Copyable {
         [3, 125, 500, 12_000])
     func model(type: ValueType, size: Int) throws {
         var pair = Pair(type, size: size)
+        try compare(&pair)
+    }
+
+    @Test("so does a sorted set whose index is updated in place", arguments: [500, 4000])
+    func shortMembers(size: Int) throws {
+        var pair = Pair(.sortedSet, size: size)
+        pair.hasLongMembers = false
+        try compare(&pair)
+    }
+
+    private func compare(_ pair: inout Pair) throws {
+        let size = pair.size
         for _ in 0..<max(8, 4000 / size) {
             for _ in 0..<size { pair.change() }
             let (before, hash) = (pair.model, pair.keyspace.stateHash())

@@ -51,6 +51,11 @@ extension BlockTree {
     /// How many elements have a lower order.
     func position(ofOrder order: UInt64) -> Int { position(of: BlockTreeKey(before: order)) }
 
+    /// Loads the block at which ``search(_:_:)`` begins.
+    func prefetchBlock(ofOrder order: UInt64) {
+        prefetchBlock(of: BlockTreeKey(before: order), withTotals: true)
+    }
+
     /// Where an element is or belongs, if those of one order are sorted by their bytes.
     func search(_ order: UInt64, _ payload: Span<UInt8>) -> (position: Int, isFound: Bool) {
         guard let first else { return (0, false) }
@@ -67,6 +72,11 @@ extension BlockTree {
             guard leaf.key(at: index).high == order else { return (offset + index, false) }
             let sign = leaf.payload(at: index).order(to: payload)
             if sign >= 0 { return (offset + index, sign == 0) }
+            // The elements of this order mostly end within the leaf.
+            if case let end = leaf.index(notBefore: BlockTreeKey(order, 1)), end < leaf.count {
+                let found = (index + 1..<end).search { leaf.payload(at: $0).order(to: payload) }
+                return (offset + found.position, found.isFound)
+            }
         }
         let equals = offset + index..<position(of: BlockTreeKey(order, 1))
         return equals.search { self.payload(at: $0).order(to: payload) }

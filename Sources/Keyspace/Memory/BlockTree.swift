@@ -17,6 +17,15 @@ package struct BlockTreeKey: Comparable, Sendable {
     package static func < (one: Self, other: Self) -> Bool {
         one.high != other.high ? one.high < other.high : one.low < other.low
     }
+
+    /// All bits if this key is before `other`, else none: the borrow of their difference. A search by `<` mispredicts half of its branches.
+    @inline(always)
+    func mask(ifBefore other: Self) -> Int {
+        let borrow = (~low & other.low | ~(low ^ other.low) & (low &- other.low)) &>> 63
+        let difference = high &- other.high &- borrow
+        return Int(truncatingIfNeeded: ~high & other.high | ~(high ^ other.high) & difference)
+            &>> 63
+    }
 }
 
 /// Elements in the order of their keys, packed into blocks, with a counted tree above them.
@@ -114,6 +123,16 @@ package struct BlockTreeKey: Comparable, Sendable {
         guard var node = root else { return first }
         while node.level > 1 { node = node.node(at: node.index(of: key)) }
         return node.leaf(at: node.index(of: key))
+    }
+
+    /// Loads the block of `key` and the node above it into the processor's cache. A tree of one block is left alone.
+    ///
+    /// `withTotals`: whether the element's position will be needed.
+    func prefetchBlock(of key: BlockTreeKey, withTotals: Bool) {
+        guard var node = root else { return }
+        for _ in 1..<node.level { node = node.node(at: node.index(of: key)) }
+        node.prefetch(withTotals: withTotals)
+        node.leaf(at: node.index(of: key)).prefetch(byteCount: fullCapacity)
     }
 
     /// How many elements come before `key`.

@@ -226,6 +226,13 @@ import Glibc
     /// Loads the header and the first payloads into the processor's cache.
     func prefetch() { unsafe martlet_prefetch_two(base) }
 
+    /// Loads the first `byteCount` bytes at once. A change in the middle of a block needs most of it.
+    func prefetch(byteCount: Int) {
+        for offset in Swift.stride(from: 0, to: byteCount, by: 64) {
+            unsafe martlet_prefetch(base + offset)
+        }
+    }
+
     /// Loads what removing the first element and appending another need. The header should be loaded already.
     func prefetchEnds() {
         unsafe martlet_prefetch(base + slot(removedCount))

@@ -1,3 +1,4 @@
+import CPrimitives
 import Glibc
 
 /// An inner node of a ``BlockTree``: up to 32 children, which are leaves or all of them nodes.
@@ -51,6 +52,13 @@ import Glibc
         }
     }
     var level: Int { Int(unsafe base.load(fromByteOffset: 12, as: UInt32.self)) }
+
+    /// Loads the node at once, where a search would wait for one cache line after the other.
+    func prefetch(withTotals: Bool) {
+        for offset in stride(from: 0, to: withTotals ? Self.byteCount : 784, by: 64) {
+            unsafe martlet_prefetch(base + offset)
+        }
+    }
 
     // MARK: Children
 
@@ -113,10 +121,9 @@ import Glibc
         var start = 0
         var length = count - 1
         while length > 0 {
-            let half = length / 2
-            let isBehind = key < self.key(at: start + half + 1)
-            start = isBehind ? start : start + half + 1
-            length = isBehind ? half : length - half - 1
+            let half = (length &+ 1) &>> 1
+            start &+= half & ~key.mask(ifBefore: self.key(at: start &+ half))
+            length &-= half
         }
         return start
     }

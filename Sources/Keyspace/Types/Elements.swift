@@ -125,6 +125,15 @@ package struct Elements: ~Escapable {
         return nil
     }
 
+    /// Loads what giving a sorted set's member a score will need, so that the cache misses overlap.
+    package func prefetch(_ member: Span<UInt8>, score: Double?) {
+        guard let entry, !entry.isCompact else { return }
+        entry.collection.index.value.prefetchRow(of: member)
+        if let score {
+            entry.collection.elements.prefetchBlock(ofOrder: ElementOrder.of(score: score))
+        }
+    }
+
     /// The score of a member; `nil` when there is no such member.
     package func score(of member: Span<UInt8>) -> Double? {
         guard let entry else { return nil }

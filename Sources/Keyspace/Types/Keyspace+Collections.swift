@@ -45,6 +45,11 @@ extension Keyspace {
     ) {
         precondition(!score.isNaN, "a score that is no number")
         if let former {
+            let entry = presentEntry(place)
+            if !entry.isCompact, entry.collection.mayUpdateInPlace {
+                move(member, from: former, to: score, in: entry)
+                return refresh(&place, entry: entry)
+            }
             let old = elements(at: place).search(ElementOrder.of(score: former), member)
             precondition(old.isFound, "a member has not the score \(former)")
             cut(old.position..<old.position + 1, from: presentEntry(place))
@@ -52,6 +57,26 @@ extension Keyspace {
         let order = ElementOrder.of(score: score)
         let position = elements(at: place).search(order, member).position
         insert(order, member, at: position, .sortedSet, of: key, at: &place)
+    }
+
+    /// Changes a score in a large sorted set, without removing and adding the member's row in the index.
+    private mutating func move(
+        _ member: Span<UInt8>, from former: Double, to score: Double, in entry: Entry
+    ) {
+        let (oldOrder, order) = (ElementOrder.of(score: former), ElementOrder.of(score: score))
+        entry.collection.elements.prefetchBlock(ofOrder: oldOrder)
+        let old = entry.collection.elements.search(oldOrder, member)
+        precondition(old.isFound, "a member has not the score \(former)")
+        undo?.value.willRemove(old.position..<old.position + 1, of: entry)
+        willChange(entry)
+        let before = entry.collection.byteCount(as: .sortedSet)
+        entry.collection.updateRow(of: member, to: order)
+        entry.collection.elements.remove(at: old.position..<old.position + 1)
+        buryCutOff(of: entry)
+        let position = entry.collection.elements.search(order, member).position
+        undo?.value.willInsert(byteCount: member.count, at: position, of: entry)
+        entry.collection.elements.insert(order, member, at: position)
+        byteCount += entry.collection.byteCount(as: .sortedSet) - before
     }
 
     /// Removes a member of a set or sorted set; returns whether there was one.

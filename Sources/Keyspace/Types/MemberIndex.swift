@@ -68,6 +68,25 @@ struct MemberIndex: ~Copyable {
         return found
     }
 
+    /// Loads the block of a member's row.
+    func prefetchRow(of member: Span<UInt8>) {
+        rows.prefetchBlock(of: BlockTreeKey(hash(of: member), 0), withTotals: false)
+    }
+
+    /// Whether a member's new score concerns no other row: each row names its member, and none is stale.
+    func mayUpdateInPlace(for elements: borrowing BlockTree) -> Bool {
+        !hasLongMembers && !hasStaleRows(for: elements)
+    }
+
+    /// Rewrites the row of an existing member, if ``mayUpdateInPlace(for:)``. The caller moves its element afterwards.
+    mutating func update(_ member: Span<UInt8>, to order: UInt64, in elements: borrowing BlockTree)
+    {
+        guard let row = find(member, in: elements) else {
+            preconditionFailure("a member of \(elements.count) has no row")
+        }
+        setRow(row.key, order, member, isNamed: true)
+    }
+
     /// Adds a member to the elements, which don't have it, and its row.
     mutating func insert(
         _ order: UInt64, _ member: Span<UInt8>, at position: Int, into elements: inout BlockTree

@@ -42,6 +42,13 @@ struct SpreadCollection: ~Copyable {
         index.value.remove(at: positions, from: &elements)
     }
 
+    /// See ``MemberIndex/mayUpdateInPlace(for:)``.
+    var mayUpdateInPlace: Bool { index.value.mayUpdateInPlace(for: elements) }
+
+    mutating func updateRow(of member: Span<UInt8>, to order: UInt64) {
+        index.value.update(member, to: order, in: elements)
+    }
+
     mutating func sweep(limit: Int) { index.value.sweep(limit: limit, of: elements) }
 
     /// See ``BlockTree/freeSome(limit:)``.
