@@ -295,6 +295,7 @@ static void run_program(martlet_lua *engine, void *context) {
   lua_State *L = engine->L;
   engine->run.host = request->host;
   engine->run.random_state = scramble(request->seed + 0x9E3779B97F4A7C15);
+  engine->run.has_drawn = false;
   Value keys = list_of(L, request->words, 0, request->key_count);
   Value arguments = list_of(L, request->words, request->key_count, request->word_count);
   push_value(L, engine->error_handler);

@@ -93,6 +93,7 @@ typedef struct {
   int64_t spare_memory;
   int64_t host_memory;
   uint64_t random_state;
+  bool has_drawn;
   bool uses_resp3;
   // While a library is loaded: its functions' names in lower case, as keys; else NULL.
   Table *function_names;

@@ -79,6 +79,7 @@ static int guard_remainder(lua_State *L) {
 
 // The generator is POSIX's lrand48, so a script that sets a seed gets the numbers that Redis gives.
 static int draw(lua_State *L) {
+  engine_of(L)->run.has_drawn = true;
   uint64_t *state = &engine_of(L)->run.random_state;
   *state = (*state * 0x5DEECE66D + 11) & (((uint64_t)1 << 48) - 1);
   double fraction = (double)((*state >> 17) % INT32_MAX) / INT32_MAX;
@@ -94,6 +95,8 @@ static int draw(lua_State *L) {
   lua_pushnumber(L, floor(fraction * (high - low + 1)) + low);
   return 1;
 }
+
+bool martlet_lua_has_drawn(const martlet_lua *engine) { return engine->run.has_drawn; }
 
 static int set_seed(lua_State *L) {
   uint64_t seed = (uint32_t)martlet_lua_integer(luaL_checknumber(L, 1));

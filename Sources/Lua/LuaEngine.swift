@@ -30,6 +30,8 @@ package import RESP
         package var garbage = Garbage.kept
         /// If set, the run is suspended after so many units, and wherever it would meet a limit.
         package var inlineWorkLimit: Int?
+        /// With ``inlineWorkLimit``: whether a run that has called `math.random` counts as suspended, and has no reply.
+        package var refusesDraws = false
         /// Only for a planted bug: the script gets one more argument of so many bytes, which moves its tables.
         package var padding: Int?
         /// For `redis.acl_check_cmd`: whether the user may send a request, and the units that it took to find out. `nil` for a
@@ -210,7 +212,8 @@ package import RESP
         let work = unsafe Int(result.work)
         let hasEnded =
             unsafe result.ending == MARTLET_LUA_RETURNED || result.ending == MARTLET_LUA_FAILED
-        if isInline, unsafe !hasEnded || result.is_reply_cut {
+        let isRefused = unsafe job.refusesDraws && martlet_lua_has_drawn(open())
+        if isInline, unsafe !hasEnded || result.is_reply_cut || isRefused {
             // The next run logs them again.
             messages.removeLast(messages.count - messageCount)
             return (.suspended, work)

@@ -180,4 +180,6 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case scriptTimeOfEntry
     /// `INFO` in a script counts removed TTLs until a snapshot is loaded, as before feature version 15.
     case scriptInfoCountsHeap
+    /// A script's trial run acknowledges a write instead of giving up.
+    case scriptTakenForRead
 }

@@ -435,9 +435,14 @@ extension Replicas {
         // What would have to wait has no final reply.
         context.mayWait = true
         context.touchesKeys = services.touchesKeys(requester.session)
+        // In doubt, a script's trial leaves the refusal of its writes to the log.
+        context.scriptTerms.isMemoryFull =
+            request.bytes.count >= shards[shard].view.certainRoom &- memory.awaitedGrowth
+        context.scriptTerms.lacksReplicas = shards[shard].view.holdsWrites
+        let byteLimit = services.connections[requester.session].unloggedReplies.trialByteLimit
         let reply = services.connections.beginReply(to: requester)
         let isFinal = services.executor.dryRun(
-            row, request, on: shards[shard].ownedMachine, &context,
+            row, request, on: shards[shard].ownedMachine, &context, trialByteLimit: byteLimit,
             into: &services.connections.writer)
         if isFinal { services.endReply(reply) } else { services.connections.cancelReply(reply) }
         return isFinal

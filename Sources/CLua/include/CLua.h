@@ -146,6 +146,9 @@ typedef struct {
 #define MARTLET_LUA_MEMORY_LIMIT (64 << 20)
 
 martlet_lua_result martlet_lua_run(martlet_lua *engine, const martlet_lua_request *request);
+
+// Whether the last run has called `math.random`.
+bool martlet_lua_has_drawn(const martlet_lua *engine);
 // Gives the pages of the last reply back to the system, if they are many.
 void martlet_lua_release_reply(martlet_lua *engine);
 

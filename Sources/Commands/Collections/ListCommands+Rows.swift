@@ -71,7 +71,9 @@ extension ListCommands {
             since: "7.0.0", group: .list, complexity: "O(N + M) for N keys and M elements.",
             flags: [.write, .movableKeys, .handsOut], keys: "RW access delete",
             does: .write(.long, .namedKeys, .popOfSeveral),
-            body: .write(PopCommands.popSeveral(.list, isBlocking: false))),
+            body: .write(
+                PopCommands.popSeveral(.list, isBlocking: false),
+                peek: PopCommands.peekSeveral(.list))),
         Command(
             "LPOP key [count]@6.2.0",
             "Takes the first elements of a list.",
@@ -124,7 +126,8 @@ extension ListCommands {
             "LTRIM key start:integer stop:integer",
             "Keeps only the elements of a list between two indexes.",
             since: "1.0.0", group: .list, complexity: "O(log N) for N elements.", flags: [.write],
-            keys: "RW delete", does: .write(.long, .namedKeys, .trim), body: .write(ltrim)),
+            keys: "RW delete", does: .write(.long, .namedKeys, .trim),
+            body: .write(ltrim, peek: peekLtrim)),
         Command(
             "RPOP key [count]@6.2.0",
             "Takes the last elements of a list.",

@@ -64,6 +64,14 @@ enum ListCommands {
         reply.ok()
     }
 
+    /// Answers if the key is absent. Trimming an existing list causes a keyspace event even if it removes nothing.
+    static let peekLtrim: PeekBody = { keyspace, request, context, reply throws(CommandError) in
+        _ = try IndexRange(request[2], request[3])
+        if try context.locate(request[1], of: .list, in: keyspace).isPresent { return false }
+        reply.ok()
+        return true
+    }
+
     // MARK: Searches
 
     /// Calls `visit` with the position of each element that is `wanted`, among the first `limit` from an end, until it returns

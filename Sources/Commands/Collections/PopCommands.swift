@@ -68,18 +68,7 @@ enum PopCommands {
     /// `LMPOP`, `ZMPOP`, `BLMPOP` and `BZMPOP`.
     static func popSeveral(_ type: ValueType, isBlocking: Bool) -> WriteBody {
         { keyspace, request, context, reply throws(CommandError) in
-            let first = isBlocking ? 3 : 2
-            let keyCount = try request[first - 1].integer(from: 1, else: .noKeyCount)
-            guard keyCount < request.count - first else { throw .syntax }
-            let keys = first..<first + keyCount
-            let end = try End(request[keys.upperBound], ofList: type == .list)
-            var (count, next) = (1, keys.upperBound + 1)
-            if next + 1 < request.count, request[next].equalsIgnoringCase("count") {
-                count = try request[next + 1].integer(
-                    from: 1, else: CommandError("ERR count should be greater than 0"))
-                next += 2
-            }
-            guard next == request.count else { throw .syntax }
+            let (keys, end, count) = try parseSeveral(request, type, firstKey: isBlocking ? 3 : 2)
             let timeout = isBlocking ? try request[1].timeout() : nil
             guard let index = try context.firstKey(of: type, among: keys, of: request, in: keyspace)
             else { return context.wait(for: type, timeout) ? () : reply.nullArray() }
@@ -93,6 +82,34 @@ enum PopCommands {
                 type == .list ? .without : .pairs, to: &reply)
             keyspace.removeElements(at: positions, at: &place)
         }
+    }
+
+    /// Answers `LMPOP` or `ZMPOP` if all keys are absent.
+    static func peekSeveral(_ type: ValueType) -> PeekBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let keys = try parseSeveral(request, type, firstKey: 2).keys
+            guard try context.firstKey(of: type, among: keys, of: request, in: keyspace) == nil
+            else { return false }
+            reply.nullArray()
+            return true
+        }
+    }
+
+    private static func parseSeveral(
+        _ request: borrowing Request, _ type: ValueType, firstKey first: Int
+    ) throws(CommandError) -> (keys: Range<Int>, end: End, count: Int) {
+        let keyCount = try request[first - 1].integer(from: 1, else: .noKeyCount)
+        guard keyCount < request.count - first else { throw .syntax }
+        let keys = first..<first + keyCount
+        let end = try End(request[keys.upperBound], ofList: type == .list)
+        var (count, next) = (1, keys.upperBound + 1)
+        if next + 1 < request.count, request[next].equalsIgnoringCase("count") {
+            count = try request[next + 1].integer(
+                from: 1, else: CommandError("ERR count should be greater than 0"))
+            next += 2
+        }
+        guard next == request.count else { throw .syntax }
+        return (keys, end, count)
     }
 
     // MARK: From list to list

@@ -83,14 +83,15 @@ extension SetCommands {
             since: "1.0.0", group: .set, complexity: "O(log N) for each member.",
             flags: [.write, .fast, .handsOut], keys: "RW access delete",
             tips: "nondeterministic_output",
-            does: .write(.brief, .namedKeys, .change("spop", .set)), body: .write(spop)),
+            does: .write(.brief, .namedKeys, .change("spop", .set)),
+            body: .write(spop, peek: peekSpop)),
         Command(
             "SRANDMEMBER key [count]@2.6.0",
             "Answers members of a set at random.",
             since: "1.0.0", group: .set, complexity: "O(log N) for each member.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
             differs: "A negative count must be above -134217728.",
-            does: .read(.long, .namedKeys, .follower),
+            does: .read(.long, .namedKeys, .follower), traits: [.drawsAtRandom],
             body: .read(CollectionCommands.draw(from: .set))),
         Command(
             "SREM key member [member ...]",

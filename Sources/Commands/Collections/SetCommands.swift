@@ -52,9 +52,7 @@ enum SetCommands {
     }
 
     static let spop: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        guard request.count <= 3 else { throw .syntax }
-        let hasCount = request.count == 3
-        let count = hasCount ? try request[2].integer(from: 0, else: .notPositive) : 1
+        let (hasCount, count) = (request.count == 3, try popCount(of: request))
         var place = try context.locate(request[1], of: .set, in: keyspace)
         let total = keyspace.elements(at: place).count
         if hasCount { reply.set(min(count, total)) } else if total == 0 { reply.null() }
@@ -71,5 +69,18 @@ enum SetCommands {
             reply.each(of: keyspace.elements(at: place), at: position..<position + 1)
             keyspace.removeElements(at: position..<position + 1, at: &place)
         }
+    }
+
+    /// Answers if the key is absent.
+    static let peekSpop: PeekBody = { keyspace, request, context, reply throws(CommandError) in
+        _ = try popCount(of: request)
+        if try context.locate(request[1], of: .set, in: keyspace).isPresent { return false }
+        if request.count == 3 { reply.set(0) } else { reply.null() }
+        return true
+    }
+
+    private static func popCount(of request: borrowing Request) throws(CommandError) -> Int {
+        guard request.count <= 3 else { throw .syntax }
+        return request.count == 3 ? try request[2].integer(from: 0, else: .notPositive) : 1
     }
 }

@@ -110,7 +110,9 @@ extension SortedSetCommands {
             since: "7.0.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .movableKeys, .handsOut], keys: "RW access delete",
             does: .write(.long, .namedKeys, .popOfSeveral),
-            body: .write(PopCommands.popSeveral(.sortedSet, isBlocking: false))),
+            body: .write(
+                PopCommands.popSeveral(.sortedSet, isBlocking: false),
+                peek: PopCommands.peekSeveral(.sortedSet))),
         Command(
             "ZMSCORE key member [member ...]",
             "Answers the scores of members.",
@@ -137,7 +139,7 @@ extension SortedSetCommands {
             since: "6.2.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
             differs: "A negative count must be above -134217728.",
-            does: .read(.long, .namedKeys, .follower),
+            does: .read(.long, .namedKeys, .follower), traits: [.drawsAtRandom],
             body: .read(CollectionCommands.draw(from: .sortedSet))),
         Command(
             """
@@ -192,21 +194,21 @@ extension SortedSetCommands {
             since: "2.8.9", group: .sortedSet, complexity: "O(log N) for N members.",
             flags: [.write], keys: "RW delete",
             does: .write(.long, .namedKeys, .change("zremrangebylex", .sortedSet)),
-            body: .write(removeRange(by: .bytes))),
+            body: .write(removeRange(by: .bytes), peek: peekRemoveRange(by: .bytes))),
         Command(
             "ZREMRANGEBYRANK key start:integer stop:integer",
             "Removes the members between two indexes.",
             since: "2.0.0", group: .sortedSet, complexity: "O(log N) for N members.",
             flags: [.write], keys: "RW delete",
             does: .write(.long, .namedKeys, .change("zremrangebyrank", .sortedSet)),
-            body: .write(removeRange(by: .rank))),
+            body: .write(removeRange(by: .rank), peek: peekRemoveRange(by: .rank))),
         Command(
             "ZREMRANGEBYSCORE key min:double max:double",
             "Removes the members between two scores.",
             since: "1.2.0", group: .sortedSet, complexity: "O(log N) for N members.",
             flags: [.write], keys: "RW delete",
             does: .write(.long, .namedKeys, .change("zremrangebyscore", .sortedSet)),
-            body: .write(removeRange(by: .score))),
+            body: .write(removeRange(by: .score), peek: peekRemoveRange(by: .score))),
         Command(
             "ZREVRANGE key start:integer stop:integer [WITHSCORES]",
             "Answers the members between two indexes, counted from the highest score.",

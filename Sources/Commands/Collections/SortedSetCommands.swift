@@ -21,8 +21,11 @@ enum SortedSetCommands {
             var result: Double?
             for pair in 0...others.count {
                 let member = request[options.first + 2 * pair + 1]
+                let given = pair == 0 ? first : others[pair - 1]
+                keyspace.elements(at: place).prefetch(
+                    member, score: options.increments ? nil : given)
                 let former = keyspace.elements(at: place).score(of: member)
-                result = try options.score(pair == 0 ? first : others[pair - 1], after: former)
+                result = try options.score(given, after: former)
                 guard let result, result != former else { continue }
                 if former == nil || options.countsChanges { count += 1 }
                 if context.fault == .lowerScoreIgnored, let former, result < former { continue }
@@ -84,6 +87,17 @@ enum SortedSetCommands {
             try context.willRemove(positions, at: place, in: keyspace)
             keyspace.removeElements(at: positions, at: &place)
             reply.integer(positions.count)
+        }
+    }
+
+    /// Answers `ZREMRANGEBYRANK` and its like if the range is empty.
+    static func peekRemoveRange(by kind: MemberRange.Kind) -> PeekBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            let range = try MemberRange(kind, request[2], request[3])
+            let place = try context.locate(request[1], of: .sortedSet, in: keyspace)
+            guard range.positions(in: keyspace.elements(at: place)).isEmpty else { return false }
+            reply.integer(0)
+            return true
         }
     }
 

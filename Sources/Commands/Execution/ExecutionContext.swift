@@ -179,6 +179,9 @@ package struct CommandReport: Sendable {
     /// Set by a blocking command that can't be served yet, instead of a reply.
     package var wait: Wait?
 
+    /// Whether the reply of a request that ran outside the log may be sent.
+    package var isFinal: Bool { !sawUncertainDeadline && !isSuspended && wait == nil }
+
     /// How a blocking command waits: it is run again when one of its keys has changed, until it is served.
     package struct Wait: Equatable, Sendable {
         /// For how long, in milliseconds; 0: for as long as it takes.
@@ -268,4 +271,6 @@ package enum KeyspaceFault: UInt8, Sendable {
     case scriptInfoCountsHeap = 19
     /// All scripts of a millisecond get the same `TIME`.
     case scriptTimeOfEntry = 20
+    /// A script's trial run acknowledges a write instead of giving up.
+    case scriptTakenForRead = 21
 }

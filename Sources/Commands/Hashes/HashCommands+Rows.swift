@@ -66,7 +66,8 @@ extension HashCommands {
             "Answers fields of a hash, drawn at random.",
             since: "6.2.0", group: .hash, complexity: "O(N) for N fields in the reply.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            does: .read(.long, .namedKeys, .follower), body: .read(hrandfield)),
+            does: .read(.long, .namedKeys, .follower), traits: [.drawsAtRandom],
+            body: .read(hrandfield)),
         Command(
             "HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]@7.4.0",
             "Walks the fields of a hash, some with each call.",

@@ -64,6 +64,15 @@ package struct ScriptStore: Sendable {
         return weight <= Self.recentWeight ? .stored : .seen
     }
 
+    /// Whether an evaluated script is stored, and so far from eviction that its use needn't be recorded.
+    package func isRecentlyUsed(_ script: Script) -> Bool {
+        // An upper bound of the evaluated scripts' total weight.
+        guard evaluated.count + evaluatedByteCount >> 14 > Self.recentWeight else {
+            return entries.index(of: script.source.id) != nil
+        }
+        return presence(of: script.source.id) == .stored
+    }
+
     // MARK: Changes
 
     /// Records that a read, which can't store its script, has run one.

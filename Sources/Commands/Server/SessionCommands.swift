@@ -131,7 +131,8 @@ enum SessionCommands {
             "RANDOMKEY", "Answers the name of a key drawn at random.",
             since: "1.0.0", group: .generic, complexity: "O(1)", flags: [.readonly],
             tips: "request_policy:all_shards response_policy:special nondeterministic_output",
-            does: .read(.brief, .anyKeys, .perReplica(.randomKey)), body: .session(.randomkey),
+            does: .read(.brief, .anyKeys, .perReplica(.randomKey)), traits: [.drawsAtRandom],
+            body: .session(.randomkey),
             wholeBody: .read(DatabaseCommands.randomkey)),
         Command(
             "FLUSHDB [async: ASYNC@4.0.0 | SYNC@6.2.0]", "Deletes every key of the database.",

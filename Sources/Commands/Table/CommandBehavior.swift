@@ -66,6 +66,8 @@ package enum CommandTrait: Sendable {
     case copiesFirstKey
     /// Its first key becomes at least as large as each of the others.
     case unitesSources
+    /// A read whose reply is drawn at random.
+    case drawsAtRandom
 }
 
 /// How replies are merged when a request is split by slot. Commands that promise all or nothing are not split.

@@ -13,6 +13,9 @@ package struct UnloggedReplies: Sendable {
 
     package var isEmpty: Bool { replies.isEmpty }
 
+    /// The longest reply with which a script's trial may answer the write that is being admitted. Half of the space is left to other commands.
+    package var trialByteLimit: Int { admitted == nil ? .max : max(0, byteLimit / 2 - byteCount) }
+
     /// - Parameters:
     ///   - number: The request that is about to be admitted.
     ///   - isWrite: Whether a reply during its admission must be kept.

@@ -323,7 +323,7 @@ extension CommandExecutor {
     }
 
     /// The ``ScriptRights`` in the first word of a request.
-    private mutating func rights(in word: Span<UInt8>) -> Rights? {
+    mutating func rights(in word: Span<UInt8>) -> Rights? {
         guard let count = ScriptRights.nameByteCount(in: word) else { return nil }
         let bytes = word.extracting((count + 1)...)
         if let index = scriptRights.index(of: bytes) { return scriptRights[valueAt: index] }
@@ -334,7 +334,7 @@ extension CommandExecutor {
     }
 
     /// For `redis.acl_check_cmd`.
-    private static func check(_ bytes: Span<UInt8>, by rights: Rights, at level: UInt16) -> (
+    static func check(_ bytes: Span<UInt8>, by rights: Rights, at level: UInt16) -> (
         isAllowed: Bool, work: Int
     ) {
         var frame = RequestFrame()
@@ -390,14 +390,10 @@ extension CommandExecutor {
         let memoryBefore = context.scriptMemoryLeft &+ script.withheldByteCount
         var workOfRights = 0
         var frame = RequestFrame()
-        let row = parseKept(bytes, into: &frame).flatMap {
-            table.rows[$0].level <= lua.level ? $0 : nil
-        }
+        let row = parseCall(bytes, into: &frame)
         let request = Request(bytes: bytes, frame: frame)
         do throws(CommandError) {
-            guard let row, table.isOfClients(row),
-                !table.rows[row].mayRunScript || table.scriptRow(request[0]) == nil
-            else {
+            guard let row, isCallable(row, request) else {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
             try check(request, row, from: &script, context, work: &workOfRights)
@@ -436,7 +432,26 @@ extension CommandExecutor {
             if script.hasDiverged { script.withheldByteCount = 0 }
         }
         let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
-        return workOfCall + frame.count * workOfArgument + work / ScriptTerms.workOfUnit
+        return Self.units(ofCall: frame.count, work: work)
+    }
+
+    /// The row of a `redis.call`; `nil` if the shard's feature version lacks the command.
+    @inline(always)
+    func parseCall(_ bytes: Span<UInt8>, into frame: inout RequestFrame) -> Int? {
+        parseKept(bytes, into: &frame).flatMap { table.rows[$0].level <= lua.level ? $0 : nil }
+    }
+
+    /// Whether it is a client command, rather than an internal request.
+    @inline(always)
+    func isCallable(_ row: Int, _ request: borrowing Request) -> Bool {
+        table.isOfClients(row)
+            && (!table.rows[row].mayRunScript || table.scriptRow(request[0]) == nil)
+    }
+
+    /// What a call of so many words counts toward `script-work-limit`.
+    @inline(always)
+    static func units(ofCall wordCount: Int, work: Int) -> Int {
+        workOfCall + wordCount * workOfArgument + work / ScriptTerms.workOfUnit
     }
 
     /// Makes a call under ``KeyDiscovery``.
@@ -462,7 +477,7 @@ extension CommandExecutor {
     }
 
     /// - Throws: Why the script may not do that.
-    private mutating func check(
+    mutating func check(
         _ request: borrowing Request, _ index: Int, from script: inout ScriptRun,
         _ context: borrowing ExecutionContext, work: inout Int
     ) throws(CommandError) {

@@ -39,6 +39,7 @@ package struct CommandExecutor: ~Copyable {
         CommandTable.standard.find(name).map { CommandTable.standard[$0].level <= level } ?? false
     }
     package var scriptForecast = ScriptForecast()
+    var trialBackoff = TrialBackoff()
     /// For scripts that this node runs as reads; a leader logs the same work limit.
     package var scriptTerms = ScriptTerms()
     /// The configured one, which a leader logs.
@@ -86,6 +87,7 @@ package struct CommandExecutor: ~Copyable {
             case .abortedScriptKeepsWrites: .abortedScriptKeepsWrites
             case .scriptTimeOfEntry: .scriptTimeOfEntry
             case .scriptInfoCountsHeap: .scriptInfoCountsHeap
+            case .scriptTakenForRead: .scriptTakenForRead
             default: nil
             }
         scriptTerms.allowance = settings.scriptAllowance
@@ -344,21 +346,37 @@ package struct CommandExecutor: ~Copyable {
     /// Runs a write without changing anything, to see whether its reply is final already, like that of `SET
     /// key value NX` on a key that exists.
     ///
+    /// A script that may write is logged if its reply is longer than `trialByteLimit`.
     /// - Returns: Whether the reply is final. If not, nothing of what is written may leave.
     package mutating func dryRun(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
-        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        _ context: inout ExecutionContext, trialByteLimit: Int = .max, into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.bodies[row].dryRun else {
-            guard let script = table.rows[row].script, onlyReads(script, request, on: machine)
-            else {
-                return false
+            guard let script = table.rows[row].script else { return false }
+            guard onlyReads(script, request, on: machine) else {
+                let byteLimit = reply.byteLimit
+                defer { reply.byteLimit = byteLimit }
+                if trialByteLimit < byteLimit - reply.buffer.count {
+                    reply.byteLimit = reply.buffer.count + trialByteLimit
+                }
+                return tryAsRead(row, request, on: machine, &context, into: &reply)
             }
             read(row, request, on: machine, &context, into: &reply)
             if context.report.isSuspended { dropContinuation() }
-            return !context.report.sawUncertainDeadline && !reply.isTooLong
-                && !context.report.isSuspended && context.report.wait == nil
+            guard context.report.isFinal, !reply.isTooLong else { return false }
+            calls.scriptLookups.hits &+= context.report.hits
+            calls.scriptLookups.misses &+= context.report.misses
+            return true
         }
+        return dryRun(body, row, request, on: machine, &context, into: &reply)
+    }
+
+    /// The same for a command with a ``PeekBody``.
+    mutating func dryRun(
+        _ body: PeekBody, _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) -> Bool {
         context.level = machine.level
         if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
         if machine.level >= ApplyLevel.streamNodeSize { context.streamNodeSize = streamNodeSize }

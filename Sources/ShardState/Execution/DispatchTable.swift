@@ -83,6 +83,8 @@ package struct DispatchTable: Sendable {
         package var isFlush: Bool { isScriptOrFlush && !mayRunScript }
         /// Whether it is `PUBLISH` or `SPUBLISH`.
         package var isMessage = false
+        /// See ``CommandTrait/drawsAtRandom``.
+        var drawsAtRandom = false
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         package var onlyLoggedCount: Int16 = 0
 
@@ -281,6 +283,7 @@ package struct DispatchTable: Sendable {
             differsByReplica: behavior.replica != .follower && behavior.replica != .leader)
         row.isScriptOrFlush = runsScript || command.sessionCommand == .flushdb
         row.isMessage = message?.isPublishing == true
+        row.drawsAtRandom = command.traits.contains(.drawsAtRandom)
         row.alwaysBlocks = command.block?.isMandatory == true
         row.isBudgeted =
             runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)

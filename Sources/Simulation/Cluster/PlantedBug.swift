@@ -106,6 +106,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case closedSubscriberStays = "closed-subscriber-stays"
     case scriptTimeOfEntry = "script-time-of-entry"
     case scriptInfoCountsHeap = "script-info-counts-heap"
+    case scriptTakenForRead = "script-taken-for-read"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -145,6 +146,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         let ofSpreadKeys: [Self] = [
             .spreadKeysStayWithParent, .lentKeyServed, .voidReleasesLiveLoan, .snapshotMissesLedger,
             .childMissesLedger, .chainOutlivesDetour, .windowAdvancesEarly, .watchIgnoresOwner,
+            .scriptTakenForRead,
         ]
         if ofSpreadKeys.contains(self) { return SimulationPlan.firstSpreadSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
@@ -272,6 +274,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .suspendedSessionForgotten: "a session that has to wait again is never retried"
         case .refusedRequestForgotten: "a refused request is retried only once"
         case .closedSubscriberStays: "a closed connection keeps its subscriptions"
+        case .scriptTakenForRead: "a script that writes is answered without the log"
         case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
         case .scriptInfoCountsHeap:
             "INFO in a script counts removed TTLs until a snapshot is loaded"
@@ -389,6 +392,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .suspendedSessionForgotten: .node(.suspendedSessionForgotten)
         case .refusedRequestForgotten: .node(.refusedRequestForgotten)
         case .closedSubscriberStays: .node(.closedSubscriberStays)
+        case .scriptTakenForRead: .node(.scriptTakenForRead)
         case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
         case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }
