@@ -31,6 +31,8 @@ struct GrowthWatch: Sendable {
     /// When each replica that has moved in the last period was last seen on its way.
     var arrivals = SortedMap<ReplicaID, Instant>()
     var loads = ShardLoads()
+    var affinity = LeaderAffinity()
+    var windowBeganAt: Instant
     /// When each planned split was first seen, by its child.
     var splitsSince = SortedMap<GroupID, Instant>()
     var periodBeganAt: Instant
@@ -40,6 +42,7 @@ struct GrowthWatch: Sendable {
 
     init(now: Instant) {
         periodBeganAt = now
+        windowBeganAt = now
         lookedAt = now
     }
 

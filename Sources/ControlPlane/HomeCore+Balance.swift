@@ -60,8 +60,12 @@ extension HomeCore {
             return
         }
         guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
+        let preferred =
+            directory.parameters["cluster-leader-affinity"] == "no"
+            ? SortedMap() : growth.affinity.preferredLeaders
         let moves = Placement.leaderMoves(
             directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
+            preferred: preferred,
             limit: max(settings.maxMoveCount, alive.count / 4)
         )
         .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
@@ -71,7 +75,8 @@ extension HomeCore {
                 .log(
                     .info,
                     "moving the leadership of shard \(move.shard) from node \(label(move.from)) to \(label(move.to)) "
-                        + "to rebalance load"))
+                        + (preferred[move.shard] == move.to
+                            ? reason(following: move.shard) : "to rebalance load")))
             if move.from == nodeID {
                 moveLeader(of: move.shard, to: move.to, into: &effects)
             } else {
@@ -79,6 +84,13 @@ extension HomeCore {
                     .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
             }
         }
+    }
+
+    private func reason(following shard: GroupID) -> String {
+        let numbers = DatabaseID.all.filter { $0.slot.flatMap { directory.shard(of: $0) } == shard }
+            .compactMap { $0.number.map(String.init) }
+        return
+            "because most requests for database \(numbers.joined(separator: ", ")) come from there (cluster-leader-affinity)"
     }
 
     /// Performs a move of the balancer on the shard's leader, unless the target is stopping or clients would wait for its backlog.

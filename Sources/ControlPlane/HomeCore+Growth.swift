@@ -17,6 +17,7 @@ extension HomeCore {
         // More than that, this process itself stood still.
         watchNodes(milliseconds: min(elapsed, 2 * settings.reportMilliseconds), now: now)
         watchShards(now: now)
+        watchAffinity(now: now)
         if directory.level >= ApplyLevel.growth, let own = directory.nodes[nodeID],
             own.labels != settings.labels
         {
@@ -69,6 +70,17 @@ extension HomeCore {
         guard elapsed >= period else { return }
         growth.loads.endPeriod(milliseconds: elapsed, shards: directory.shards.keys)
         growth.periodBeganAt = now
+    }
+
+    private mutating func watchAffinity(now: Instant) {
+        let elapsed = now.milliseconds(since: growth.windowBeganAt)
+        let period = settings.cluster.growth.periodMilliseconds
+        guard elapsed >= min(period, LeaderAffinity.windowMilliseconds) else { return }
+        growth.windowBeganAt = now
+        growth.affinity.endWindow(milliseconds: elapsed)
+        // A node of an older release reports no round trips, and may have the most.
+        let reports = directory.nodes.keys.compactMap { activity(of: $0, now: now) }
+        if reports.contains(where: { $0.roundTrips == nil }) { growth.affinity = LeaderAffinity() }
     }
 
     // MARK: Facts

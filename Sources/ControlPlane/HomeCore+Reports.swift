@@ -81,8 +81,9 @@ extension HomeCore {
         if let known = leaderReports[status.group]?.status, known.term == status.term,
             status.requestCount > known.requestCount
         {
-            growth.loads.add(
-                requestCount: status.requestCount - known.requestCount, of: status.group)
+            let count = status.requestCount - known.requestCount
+            growth.loads.add(requestCount: count, of: status.group)
+            growth.affinity.add(requestCount: count, of: status.group)
         }
         moveRates.record(status, now: now)
         leaderReports[status.group] = LeaderReport(status: status, leader: node, at: now)
@@ -130,6 +131,11 @@ extension HomeCore {
     mutating func note(_ activity: NodeActivity, of node: NodeID, now: Instant) {
         activities[node] = (activity, now)
         history.add(activity, of: node, now: now)
+        for (number, count) in (activity.roundTrips ?? []).enumerated() {
+            guard let shard = DatabaseID.whole(number).slot.flatMap({ directory.shard(of: $0) })
+            else { continue }
+            growth.affinity.add(roundTripCount: count, from: node, to: shard)
+        }
     }
 
     // MARK: Disks and leaders

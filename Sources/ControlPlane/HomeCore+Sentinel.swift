@@ -76,6 +76,7 @@ extension HomeCore {
         let master = directory.sentinels.master
         guard masterWatch.follow(master), let master else { return }
         proposals.masterAt = nil
+        if let shard = directory.databaseZeroShard { growth.affinity.forget(shard) }
         if hasCaughtUpDirectory {
             effects.append(.log(.info, "the Sentinel master is node \(label(master))"))
         }

@@ -40,7 +40,7 @@ package enum Placement {
 
     /// Leadership transfers that spread the leaders over the live nodes by their weights. None unless they bring two
     /// nodes closer, so that a balanced cluster stays as it is. A shard that is being copied keeps its leader.
-    /// Database 0 goes to the Sentinel master first, and stays there.
+    /// First, shards go to their `preferred` leaders, and otherwise database 0 to the Sentinel master. They stay there.
     ///
     /// - Parameters:
     ///   - directory: Says which nodes have a replica of each shard.
@@ -48,11 +48,13 @@ package enum Placement {
     ///     not alive, is left alone.
     ///   - aliveNodes: Nodes that can take a leadership.
     ///   - loads: What it costs to lead each shard.
+    ///   - preferred: See ``LeaderAffinity``.
     ///   - limit: The most transfers to return.
     /// - Returns: The transfers, those from the busiest nodes first.
     package static func leaderMoves(
         directory: DirectoryState, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
-        loads: ShardLoads = ShardLoads(), limit: Int
+        loads: ShardLoads = ShardLoads(), preferred: SortedMap<GroupID, NodeID> = SortedMap(),
+        limit: Int
     ) -> [LeaderMove] {
         let nodes = directory.nodes.keys
         let isAlive = nodes.map { aliveNodes.contains($0) }
@@ -73,20 +75,24 @@ package enum Placement {
         let current = LeaderBalance(
             weights: directory.nodes.values.map(\.labels.weight), shards: shards)
         var planned = current
-        var pinned: Int?
-        if let shard = directory.databaseZeroShard.flatMap({ ids.firstIndex(of: $0) }),
-            let master = directory.sentinels.master, directory.nodes[master]?.labels.weight != 0,
-            let node = directory.nodes.index(of: master), shards[shard].homes.contains(node)
-        {
+        var wanted = Array(zip(preferred.keys, preferred.values))
+        if let shard = directory.databaseZeroShard, let master = directory.sentinels.master {
+            wanted.append((shard, master))
+        }
+        var pinned: [Int] = []
+        for (id, leader) in wanted where directory.nodes[leader]?.labels.weight != 0 {
+            guard let shard = ids.firstIndex(of: id), let node = directory.nodes.index(of: leader),
+                planned.shards[shard].homes.contains(node)
+            else { continue }
             planned.pin(shard, to: node)
-            pinned = shard
+            pinned.append(shard)
         }
         for _ in 0..<max(limit, improvementLimit) {
             guard planned.improve() else { break }
         }
         let moving = shards.indices.filter { planned.shards[$0].leader != shards[$0].leader }
             .sorted { left, right in
-                if left == pinned || right == pinned { return right != pinned }
+                if pinned.contains(left) != pinned.contains(right) { return pinned.contains(left) }
                 return (current.fullness(shards[right].leader), left)
                     < (current.fullness(shards[left].leader), right)
             }

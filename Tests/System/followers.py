@@ -9,12 +9,13 @@ def forwards(port: int) -> int:
 
 
 def follower_port(nodes: LocalCluster) -> int:
-    """The standalone port of a node that redirects slot 0, which holds database 0."""
+    """The standalone port of a node that redirects slot 0, which holds database 0. Its clients don't attract the leadership."""
     def find() -> int | None:
         for node in nodes.nodes:
             with nodes.connect(node["number"]) as client:
                 # The empty key is in slot 0.
                 if client.run("GET", "").startswith(b"-MOVED 0 "):
+                    nodes.hold_leaders(node["number"])
                     return node["plain_port"]
         return None
 

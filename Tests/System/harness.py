@@ -315,6 +315,12 @@ class LocalCluster:
 
         # Each node learns of the last transfer in its own time.
         wait_until(lambda: all(is_balanced_at(number) for number in (1, 2, 3)), 60, "leaders are spread")
+        self.hold_leaders()
+
+    def hold_leaders(self, number=1):
+        """Keeps leaderships from following a test's clients. Older releases refuse the parameter, and don't need it."""
+        with self.connect(number) as client:
+            client.run("CONFIG", "SET", "cluster-leader-affinity", "no")
 
 
 @contextlib.contextmanager

@@ -287,6 +287,11 @@ package enum ParameterTable {
                 "Enables automatic rebalancing. Overrides `cluster.balance`. Martlet only."
         ),
         Parameter(
+            "cluster-leader-affinity", .yesNo, "yes", .works,
+            note:
+                "Moves a database's leadership to the node that most of its requests come from. Martlet only."
+        ),
+        Parameter(
             "cluster-move-rate", .memory(1 << 20...UInt64(1 << 30)),
             overriding: { "\($0.growth.moveByteCount)" },
             note:

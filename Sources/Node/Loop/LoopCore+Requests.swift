@@ -33,6 +33,7 @@ extension LoopCore {
         services.connections[index].noteActivity(now: now.boot)
         services.statistics.inputByteCount += bytes.count
         services.connections[index].receivedByteCount &+= bytes.count
+        reporter.noteRoundTrip(to: services.connections[index].database)
         if services.settings.hasLoopAffinity { considerMigration(of: index, now: now) }
         if services.connections[index].input.isEmpty,
             services.connections[index].waitReason == nil

@@ -29,10 +29,17 @@ struct LoopReporter {
     private var reportedLatency = LatencyHistogram()
     /// This thread's recent CPU usage; `nil` where the shell doesn't measure it.
     var processorPercent: Int?
+    /// Since the last ``LoopActivity``, by the raw value of a ``DatabaseID``.
+    private var roundTrips = InlineArray<17, Int>(repeating: 0)
 
     init(now: Instant) { process = ProcessFigures(startedAt: now) }
 
     mutating func note(_ usage: ProcessUsage) { process.usage = usage }
+
+    /// A client that has selected the database has sent input.
+    mutating func noteRoundTrip(to database: DatabaseID) {
+        roundTrips[Int(database.rawValue)] &+= 1
+    }
 
     mutating func note(usedByteCount: Int) {
         process.peakByteCount = max(process.peakByteCount, usedByteCount)
@@ -103,6 +110,10 @@ struct LoopReporter {
         activity.hitRate = rates.hitsPerSecond
         activity.missRate = rates.missesPerSecond
         activity.evictionRate = rates.evictionsPerSecond
+        for number in activity.roundTrips.indices {
+            activity.roundTrips[number] = exchange(
+                &roundTrips[Int(DatabaseID.whole(number).rawValue)], with: 0)
+        }
         activity.commitLatency = replicas.commitLatency.since(reportedLatency)
         reportedLatency = replicas.commitLatency
         let limit = NodeActivity.slowCommandLimit

@@ -27,6 +27,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var databaseLoad: DatabaseLoad?
     /// `nil` without `journal.retention`.
     package var recoveryWindow: RecoveryWindow?
+    /// The node's ``LoopActivity/roundTrips``; `nil` from earlier releases.
+    package var roundTrips: [Int]?
 
     package init() {}
 }
@@ -78,6 +80,8 @@ package struct LoopActivity: Sendable {
     /// Only on a proxy.
     package var proxy: ProxyActivity?
     package var databaseLoad: DatabaseLoad?
+    /// For each numbered database, how often its clients have sent input. A pipeline usually counts once.
+    package var roundTrips = [Int](repeating: 0, count: DatabaseID.wholeCount)
 
     package init() {}
 }
@@ -90,6 +94,7 @@ extension NodeActivity {
     private enum Section: UInt8 {
         case databaseLoad = 1
         case recoveryWindow = 2
+        case roundTrips = 3
     }
 
     /// - Parameters:
@@ -106,6 +111,9 @@ extension NodeActivity {
             latency.add(loop.commitLatency)
             slowCommands += loop.slowCommands
             databaseLoad = databaseLoad ?? loop.databaseLoad
+        }
+        roundTrips = (0..<DatabaseID.wholeCount).map { number in
+            loops.reduce(0) { $0 + $1.roundTrips[number] }
         }
         busyKeys = BusyKeys(ofLoops: loops.map(\.busyKeys))
         typicalMicroseconds = latency.microseconds(percent: 50)
@@ -146,6 +154,10 @@ extension NodeActivity {
             bytes.append(Section.recoveryWindow.rawValue)
             recoveryWindow.encode(into: &bytes)
         }
+        if let roundTrips {
+            bytes.append(Section.roundTrips.rawValue)
+            for count in roundTrips { bytes.append(littleEndian: UInt32(clamping: count)) }
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -176,6 +188,11 @@ extension NodeActivity {
                     byteCount: try reader.readQuantity("database size"),
                     processorPercent: Int(try reader.read(UInt8.self, "CPU usage")))
             case .recoveryWindow: recoveryWindow = try RecoveryWindow(reading: &reader)
+            case .roundTrips:
+                roundTrips = []
+                for _ in 0..<DatabaseID.wholeCount {
+                    roundTrips?.append(Int(try reader.read(UInt32.self, "round trips")))
+                }
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }
         }

@@ -1,0 +1,26 @@
+"""A database's leadership moves to the node that its clients use, without an error or a lost write."""
+import harness
+from followers import follower_port
+from pipelines import Connection, leader_of
+
+
+def test_leadership_follows_the_clients():
+    with harness.cluster(3, ["cluster.balance-period=1s"]) as nodes:
+        nodes.wait_balanced()
+        port = follower_port(nodes)
+        with Connection(port) as client:
+            count = 0
+
+            def is_led_here():
+                nonlocal count
+                assert client.run("INCR", "count") == (count := count + 1)
+                # Enough round trips between two looks, even on a busy machine.
+                for _ in range(100):
+                    client.run("PING")
+                return nodes.nodes[leader_of(nodes) - 1]["plain_port"] == port
+
+            client.run("CONFIG", "SET", "cluster-leader-affinity", "yes")
+            harness.wait_until(is_led_here, 30, "the clients' node leads database 0")
+            assert client.run("INCR", "count") == count + 1
+        # Another shard has made room.
+        nodes.wait_balanced()
