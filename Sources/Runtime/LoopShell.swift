@@ -353,12 +353,16 @@ final class LoopShell {
             if isQuiet, isHomeQuiet, !needsEndOfTurn { break }
         }
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
-        for position in links.indices where links[position].hasWork { links[position].flush() }
+        flushLinks()
         proxyRouter?.flush()
         if let took = meter.turnEnded(at: SystemClock.sinceBoot()) {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
         if isStopping, core.hasStopped, disk?.outstandingCount ?? 0 == 0 { loop.stop() }
+    }
+
+    private func flushLinks() {
+        for position in links.indices where links[position].hasWork { links[position].flush() }
     }
 
     private func carryOut(_ effect: LoopEffect, now: Moment) {
@@ -412,6 +416,8 @@ final class LoopShell {
             core.diskCompleted(outcome, now: now)
             if journal.isWritebackDue { disk.submit(.startWriteback) }
         } else {
+            // A commit waits for a follower's disk, so its entries go ahead of the local write and of the clients' replies.
+            flushLinks()
             disk.submit(.request(request))
         }
     }
