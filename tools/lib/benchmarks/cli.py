@@ -13,18 +13,18 @@ from collections.abc import Callable
 import harness
 
 from . import machine, page, report
-from .jobs import (blocked_readers, builds, cache, element_sizes, failover, fragmentation, hung_leader, idle, imports, keys_at_rest,
-                   large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
+from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle, imports,
+                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
                    thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution. The manual's main rows come first, so that an interrupted run has them.
-JOBS = (standalone_port, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key, thread_scaling,
-        loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds)
+JOBS = (applications, standalone_port, cpu_cost, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key,
+        thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
-GROUPS = {"standalone-port": standalone_port.ROWS, "queues": queues.ROWS}
+GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS}
 FULL = Options(quick=False, rounds=5, seconds=4, failovers=10, only=())
 QUICK = Options(quick=True, rounds=1, seconds=0.3, failovers=1, only=())
 PUBLISHED = Options(quick=False, rounds=3, seconds=1, failovers=3, only=page.ROWS, checks_generator=False)

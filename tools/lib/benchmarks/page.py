@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from . import report
 from .formatting import pair, ratio, section, table
-from .jobs import failover, hung_leader, idle, keys_at_rest, queues, read_scaling, standalone_port
+from .jobs import applications, cpu_cost, failover, hung_leader, idle, keys_at_rest, queues, read_scaling, standalone_port
 from .load_generator import CLIENTS, KEYS, VALUE_BYTES
 from .rounds import Result
 
@@ -46,12 +46,13 @@ WORKLOADS = {
 # The stored ratio of these rows is one of costs, in which lower is better.
 AT_REST = {keys_at_rest.MEMORY: Workload("Keys per byte of RSS", "Each key has [overhead](capacity.md#memory), and RSS includes buffers."),
            keys_at_rest.RESTART: Workload("Restart speed", "The node replays its WAL.")}
+CPU_COSTS = {row: Workload(f"{case.label}, by CPU time", KERNEL * (case.pipeline == 1)) for row, case in cpu_cost.CASES.items()}
 SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS, idle.ROW)
-ROWS = (*standalone_port.ROWS, *WORKLOADS, *SECTIONS)
+ROWS = (*applications.ROWS, *standalone_port.ROWS, *cpu_cost.ROWS, *WORKLOADS, *SECTIONS)
 HEADLINES = {
     "spread-set-16": "Durable `SET` on 3 nodes, pipeline of 16", "spread-set-1": "Durable `SET` on 3 nodes", "etcd-set": "Durable `SET` on 3 nodes",
     "follower-get-16": "`GET` on a follower, pipeline of 16", "follower-get-1": "`GET` on a follower",
-    "single-get-16": "`GET` on 1 node, pipeline of 16", "single-set-16": "`SET` on 1 node, fsync every second, pipeline of 16"}
+    "cpu-get-16": "`GET` on 1 node, pipeline of 16, by CPU time", "cpu-set-16": "`SET` on 1 node, fsync every second, pipeline of 16, by CPU time"}
 SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
 
 HOW_TO_MEASURE = f"""\
@@ -62,8 +63,8 @@ To load your own cluster, use either command. **Both write keys.**
 
 For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load.
 
-`tools/bench --publish` regenerates this page in about ten minutes, and `--resume` continues an interrupted run. It needs {PEERS}
-on the `PATH`, in that order; conda-forge has all three. `tools/bench --help` lists further rows, such as collections, TLS, snapshots and eviction.
+`tools/bench --publish` regenerates this page in about a quarter of an hour, and `--resume` continues an interrupted run. It needs {PEERS}
+on the `PATH`, in that order; conda-forge has all three. `tools/setup --extended` installs the job queues. `tools/bench --help` lists further rows, such as collections, TLS, snapshots and eviction.
 To measure a change, [compare two builds](internals/optimizations.md#measuring-a-change)."""
 
 
@@ -101,11 +102,12 @@ def losses(results: Sequence[Result]) -> list[str]:
     for result in results:
         row = result["row"]
         if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1:
-            label, cost = (WORKLOADS | AT_REST).get(row) or (f"{result['workload']}, against {result['peer']}", STANDALONE_COSTS.get(row, ""))
+            label, cost = (WORKLOADS | AT_REST | CPU_COSTS).get(row) or (f"{result['workload']}, against {result['peer']}", STANDALONE_COSTS.get(row, ""))
             rows.append((label, cost, f"{advantage:.2f}"))
     if not rows:
         return section("Where Martlet loses", "No ratio of this run is below 1.")
-    return [*section("Where Martlet loses", "These are all ratios below 1. The first table also marks **worse** CPU time and latency."),
+    return [*section("Where Martlet loses", "Beside those of [applications](#applications), these are all ratios below 1. "
+                     "The table of the standalone port also marks **worse** CPU time and latency."),
             *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
 
 
@@ -118,11 +120,15 @@ def markdown(document: Result) -> str:
     if missing := [f"`{row}`" for row in ROWS if row not in results]:
         lines += ["", f"**Not measured:** {', '.join(missing)}."]
     lines += setup(document)
+    if felt := report.results_of(document, applications.ROWS):
+        lines += applications.markdown(felt)
     if leading:
         lines += standalone(leading)
+    if costs := report.results_of(document, cpu_cost.ROWS):
+        lines += cpu_cost.markdown(costs)
     if others:
         lines += workloads(others)
-    lines += losses(leading + others + [results[row] for row in AT_REST if row in results])
+    lines += losses(leading + costs + others + [results[row] for row in AT_REST if row in results])
     for row in SECTIONS:
         if row in results:
             lines += report.SECTIONS[row](results[row])
@@ -132,9 +138,11 @@ def markdown(document: Result) -> str:
 def with_summary(readme: str, document: Result) -> str:
     """Replaces the text between the README's markers."""
     results = {result["row"]: result for result in document["results"]}
-    lines = [*table(["Martlet", "Peer", "Throughput"], 2, [
+    felt = report.results_of(document, applications.ROWS)
+    lines = [*(applications.comparison(felt) if felt else []), *table(["48 clients", "Peer", "Speed"], 2, [
         (label, results[row]["peer"], f"{results[row]['ratio']:.2f} ×") for row, label in HEADLINES.items() if row in results]), "",
-        f"All servers and 48 clients share {document['machine']['cores']} cores."]
+        f"All servers and clients share {document['machine']['cores']} cores and one disk. The floor is the least time that three synced logs take there. "
+        "The rows by CPU time come from `redis-benchmark`."]
     if durable := results.get("sync-set-1"):
         lines.append(f"Unpipelined durable writes reach {durable['ratio']:.2f} × the throughput of one unreplicated Redis with `appendfsync always`.")
     if crash := results.get(failover.ROW):

@@ -1,6 +1,8 @@
 """The detailed report of a run, with any selection of rows."""
-from .jobs import (blocked_readers, builds, cache, element_sizes, failover, fragmentation, hung_leader, idle, imports, keys_at_rest,
-                   large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
+from collections.abc import Sequence
+
+from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle, imports,
+                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
                    thread_scaling, throughput)
 from .rounds import Result
 
@@ -42,6 +44,10 @@ def leading_results(document: Result) -> list[Result]:
     return [result for result in document["results"] if result["row"] in standalone_port.ROWS]
 
 
+def results_of(document: Result, rows: Sequence[str]) -> list[Result]:
+    return [result for result in document["results"] if result["row"] in rows]
+
+
 def markdown(document: Result) -> str:
     results, facts = document["results"], document["machine"]
     by_row = {result["row"]: result for result in results}
@@ -66,6 +72,9 @@ def markdown(document: Result) -> str:
         "node is compared with Redis using `appendfsync everysec`."]
     if rows := [result for result in results if "redis_benchmark_throughput" in result]:
         lines += throughput.markdown(rows)
+    for job in (applications, cpu_cost):
+        if found := results_of(document, job.ROWS):
+            lines += job.markdown(found)
     for row, render in SECTIONS.items():
         if result := by_row.get(row):
             lines += render(result)

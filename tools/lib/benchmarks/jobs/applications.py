@@ -1,0 +1,148 @@
+"""What an application feels: one connection that waits for each reply, and job queues with one producer and one worker."""
+import contextlib
+import functools
+import os
+import pathlib
+import select
+import statistics
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+import harness
+
+from .. import peers, redis_benchmark
+from ..formatting import section, table
+from ..load_generator import VALUE_BYTES
+from ..options import Options
+from ..rounds import Result, alternating, progress
+from .standalone_port import is_follower
+
+FOLDER = pathlib.Path(__file__).resolve().parent.parent
+PYTHON = harness.ROOT / ".build-venv/bin/python"
+WRITE, POLL = "one-write", "empty-poll"
+POLL_SCRIPT = "local job = redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) if job then return redis.call('HGETALL', job) end"
+ROLES = ("leader", "follower")
+TIMEOUT_SECONDS = 120
+
+
+class Library(NamedTuple):
+    label: str
+    # About a second's worth.
+    job_count: int
+
+
+LIBRARIES = {"bullmq": Library("BullMQ", 600), "rq": Library("RQ", 200), "huey": Library("Huey", 2000),
+             "sidekiq": Library("Sidekiq", 1500), "celery": Library("Celery", 400)}
+ROWS = (WRITE, POLL, *LIBRARIES)
+# Measures one round: microseconds per request, or jobs per second.
+Side = Callable[[], float]
+
+
+def write_time(port: int, requests: int) -> float:
+    return 1000 * redis_benchmark.run(port, ("SET", "key:__rand_int__", "v" * VALUE_BYTES), requests, clients=1)["p50_latency_ms"]
+
+
+def poll_time(port: int, requests: int) -> float:
+    """The mean, because the percentiles of redis-benchmark have steps of 8 µs."""
+    with harness.RawClient("127.0.0.1", port) as client:
+        digest = client.run("SCRIPT", "LOAD", POLL_SCRIPT).split()[1].decode()
+    return 1e6 / redis_benchmark.run(port, ("EVALSHA", digest, 2, "waiting", "active"), requests, clients=1)["rps"]
+
+
+def floor(stack: contextlib.ExitStack) -> Side:
+    folder = stack.enter_context(harness.folder())
+    subprocess.run(["cc", "-O2", "-pthread", FOLDER / "commit_floor.c", "-o", folder / "floor"], check=True)
+    return lambda: float(subprocess.run([folder / "floor", folder], check=True, stdout=subprocess.PIPE).stdout)
+
+
+def job_queue(library: str, name: str, port: int, job_count: int, stack: contextlib.ExitStack) -> Side:
+    """Starts a producer and a worker, and warms them up."""
+    environment = dict(os.environ, PYTHONPATH=str(FOLDER.parent), PYTHONDONTWRITEBYTECODE="1", QUEUE=name, REDIS_URL=f"redis://127.0.0.1:{port}")
+    ruby = FOLDER / "sidekiq_program.rb"
+    log = stack.enter_context(harness.folder()) / "log"
+
+    def start(role: str) -> subprocess.Popen[bytes]:
+        words: list[object] = [PYTHON, "-m", "benchmarks.queue_programs", library, role, port, name]
+        if library == "sidekiq":
+            words = ["ruby", ruby] if role == "producer" else ["sidekiq", "--concurrency", 1, "--queue", name, "--require", ruby]
+        with log.open("ab") as errors:
+            process = subprocess.Popen([str(word) for word in words], env=environment, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                       stderr=errors)
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+        return process
+
+    producer, worker = start("producer"), start("worker")
+
+    def measure(count: int) -> float:
+        assert producer.stdin and worker.stdout
+        begin, line = time.monotonic(), b"\n"
+        producer.stdin.write(b"%d\n" % count)
+        while line and not line.startswith(b"executed"):
+            line = worker.stdout.readline() if select.select([worker.stdout], [], [], TIMEOUT_SECONDS)[0] else b""
+        if line != b"executed %d\n" % count:
+            raise SystemExit(f"{name}: {count} jobs were enqueued, and the worker said {line!r}: {log.read_text()[-2000:]}")
+        return count / (time.monotonic() - begin)
+
+    measure(20)
+    return functools.partial(measure, job_count)
+
+
+def sides_of(row: str, ports: dict[str, int], options: Options, stack: contextlib.ExitStack) -> dict[str, Side]:
+    def scaled(count: int) -> int:
+        return 20 if options.quick else int(count * options.seconds)
+
+    if row == WRITE:
+        return {"floor": floor(stack)} | {side: functools.partial(write_time, port, scaled(2000)) for side, port in ports.items()}
+    if row == POLL:
+        return {side: functools.partial(poll_time, port, scaled(10_000)) for side, port in ports.items()}
+    return {side: job_queue(row, f"{row}{side}", port, scaled(LIBRARIES[row].job_count), stack) for side, port in ports.items()}
+
+
+def run(options: Options) -> Iterator[Result]:
+    redis = peers.newest("Redis", "redis-server")
+    assert redis
+    with harness.cluster(3, options.node_settings) as cluster, harness.redis_server(*peers.ALWAYS, program=redis.path) as (redis_port, _):
+        cluster.wait_balanced()
+        ports = {"redis": redis_port} | {ROLES[is_follower(node["plain_port"])]: node["plain_port"] for node in cluster.nodes}
+        for row in filter(options.selects, ROWS):
+            progress(f"== {row}: beside {redis} with appendfsync always")
+            with contextlib.ExitStack() as stack:
+                sides = sides_of(row, ports, options, stack)
+                rounds: dict[str, list[float]] = {side: [] for side in sides}
+                for number in range(options.rounds):
+                    for side in alternating(sides, number):
+                        rounds[side].append(sides[side]())
+            if is_follower(ports["leader"]):
+                raise SystemExit(f"{row}: the leader changed during the measurement; run it again")
+            yield {"row": row, "peer": str(redis), "rounds": rounds}
+
+
+def cells(result: Result) -> list[str]:
+    """The workload, Redis's figure, and Martlet's with their speeds relative to it."""
+    row, found = result["row"], {side: statistics.median(rounds) for side, rounds in result["rounds"].items()}
+    if row in LIBRARIES:
+        label, speeds = f"{LIBRARIES[row].label}, jobs/s", [found[role] / found["redis"] for role in ROLES]
+    else:
+        label = "A script that finds its queue empty, µs" if row == POLL else f"`SET`, µs; the floor is {found['floor']:,.0f}"
+        speeds = [found["redis"] / found[role] for role in ROLES]
+    return [label, f"{found['redis']:,.0f}", *(f"{found[role]:,.0f} (**{speed:.2f} ×**)" for role, speed in zip(ROLES, speeds, strict=True))]
+
+
+def comparison(results: Sequence[Result]) -> list[str]:
+    return table(["One command at a time", f"One {results[0]['peer']}, `appendfsync always`", "3 nodes, on the leader", "On a follower"], 1,
+                 [cells(result) for result in results])
+
+
+def markdown(results: Sequence[Result]) -> list[str]:
+    return [*section("Applications", (
+        "Most libraries send one command and wait for its reply. Martlet then pays for replication, which the peer doesn't have. "
+        "The figures in parentheses are Martlet's speed relative to the peer.")), *comparison(results), "",
+        "- **The floor** is a C program that only sends a write to two followers and syncs three logs (`tools/lib/benchmarks/commit_floor.c`).",
+        "- **`SET`** is the median, and **the script** the mean, of one connection of `redis-benchmark`.",
+        "- **Job queues** have one producer and one worker, which run empty jobs in the worker's process. BullMQ is its Python version. "
+        "None of these libraries can send `WAITAOF`, so replicated Valkey can't give them the same guarantee.",
+        "- **On a follower** holds the leadership in place. By default it [moves to the application's node](capacity.md#leaders-follow-clients) "
+        "within a minute, unless clients are spread over the nodes."]

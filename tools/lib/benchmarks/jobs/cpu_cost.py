@@ -1,0 +1,89 @@
+"""One `periodic` node's CPU time per request under `redis-benchmark`, beside the cheaper of Redis and Valkey."""
+import contextlib
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import harness
+
+from .. import peers, redis_benchmark, valkey_servers
+from ..formatting import pair, section, table
+from ..load_generator import KEYS, VALUE_BYTES, martlet_bench
+from ..options import Options
+from ..processes import scheduling
+from ..rounds import Result, alternating, medians, progress
+
+CLIENTS = 48
+GET = ("GET", "key:__rand_int__")
+SET = ("SET", "key:__rand_int__", "v" * VALUE_BYTES)
+ZADD = ("ZADD", "scores", "__rand_int__", "member:__rand_int__")
+
+
+class Case(NamedTuple):
+    label: str
+    # `None` for GET from `martlet bench`.
+    words: tuple[str, ...] | None
+    pipeline: int
+    # About a second's worth.
+    requests: int
+
+
+CASES = {
+    "cpu-get-16": Case("`GET`, pipeline 16", GET, 16, 400_000),
+    "cpu-set-16": Case("`SET`, pipeline 16", SET, 16, 300_000),
+    "cpu-zadd-16": Case(f"`ZADD` in a set of {KEYS:,}, pipeline 16", ZADD, 16, 200_000),
+    "cpu-get-1": Case("`GET`", GET, 1, 50_000),
+    "cpu-set-1": Case("`SET`", SET, 1, 50_000),
+    "cpu-own-get-16": Case("`GET`, pipeline 16, from `martlet bench`", None, 16, 600_000),
+}
+ROWS = tuple(CASES)
+
+
+def send(case: Case, port: int, requests: int, is_filling: bool = False) -> None:
+    if case.words:
+        redis_benchmark.run(port, case.words, requests, CLIENTS, case.pipeline)
+    else:
+        martlet_bench("--servers", f"127.0.0.1:{port}", "--command", "get", "--clients", CLIENTS, "--pipeline", case.pipeline, "--keys", KEYS,
+                      "--size", VALUE_BYTES, "--requests", requests, "--warmup", 0, "--fill" if is_filling else "--no-fill")
+
+
+def measure(case: Case, port: int, pid: int, requests: int) -> Result:
+    before = scheduling(pid)
+    send(case, port, requests)
+    seconds, sleeps = (end - start for start, end in zip(before, scheduling(pid), strict=True))
+    return {"cpu_us": seconds * 1e6 / requests, "sleeps_per_100_pipelines": 100 * sleeps * case.pipeline / requests}
+
+
+def run(options: Options) -> Iterator[Result]:
+    with contextlib.ExitStack() as stack:
+        node = stack.enter_context(harness.cluster(1, ["durability=periodic"])).nodes[0]
+        servers = {"martlet": (node["plain_port"], node["pid"])}
+        for peer in filter(None, (peers.newest("Redis", "redis-server"), peers.newest("Valkey", valkey_servers.PROGRAM))):
+            servers[str(peer)] = stack.enter_context(harness.redis_server(*peers.EVERYSEC, program=peer.path))
+        for port, _ in servers.values():
+            for words in (SET, ZADD):
+                redis_benchmark.run(port, words, 5000 if options.quick else 5 * KEYS, CLIENTS, 32)
+        for row, case in CASES.items():
+            if not options.selects(row):
+                continue
+            progress(f"== {row}: {case.label}")
+            requests = 5000 if options.quick else int(case.requests * options.seconds)
+            rounds: dict[str, list[Result]] = {name: [] for name in servers}
+            for port, _ in servers.values():
+                send(case, port, 5000, is_filling=True)
+            for number in range(options.rounds):
+                for name in alternating(servers, number):
+                    rounds[name].append(measure(case, *servers[name], requests))
+            found = {name: medians(results) for name, results in rounds.items()}
+            ours = found.pop("martlet")
+            cheapest = min(found, key=lambda name: found[name]["cpu_us"])
+            yield {"row": row, "peer": cheapest, "ratio": found[cheapest]["cpu_us"] / ours["cpu_us"], "martlet_median": ours,
+                   "peer_median": found[cheapest], "rounds": rounds}
+
+
+def markdown(results: Sequence[Result]) -> list[str]:
+    return [*section("CPU time under redis-benchmark", (
+        f"{CLIENTS} clients of `redis-benchmark` load one `periodic` node. The peer is whichever of Redis and Valkey used less CPU time, with "
+        "`appendfsync everysec`. The load generator can limit throughput, so the ratio compares CPU time.")),
+        *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Sleeps per 100 pipelines"], 2, [
+            (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**",
+             pair(result, "sleeps_per_100_pipelines", ".1f")) for result in results])]
