@@ -36,8 +36,8 @@ INSTRUCTIONS = {
     "HSET": 3810,  # runs of one program differ by up to 100
     "XADD": 6540,
     "MULTI": 5115,
-    "EVALSHA": 18550,  # runs of one program differ by up to 200
-    "unlock script": 12100,
+    "EVALSHA": 18670,  # runs of one program differ by up to 200
+    "unlock script": 12140,
     "XADD DELAY": 7750,  # runs of one program differ by up to 4 %
     "work queue": 8600,
     "blocked BRPOP": 11240,
