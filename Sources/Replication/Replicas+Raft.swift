@@ -123,6 +123,11 @@ extension Replicas {
         shardIndexes[shard.group] = shards.endIndex
         shard.local.attach(shard.ownedMachine)
         shard.local.receipts.reset(floor: shard.appliedIndex)
+        // A recovered snapshot has no messages, so no feed can resume before it.
+        if shard.appliedIndex > .zero {
+            shard.local.resetMessages(
+                at: FeedPosition(term: shard.appliedTerm, index: shard.appliedIndex))
+        }
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
     }
