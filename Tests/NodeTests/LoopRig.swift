@@ -70,7 +70,7 @@ final class LoopRig {
     static let node = NodeID(7)
 
     let folders: [MemoryFolder]
-    private var cores: [LoopRigCore] = []
+    private(set) var cores: [LoopRigCore] = []
     private(set) var now = Moment(
         boot: Instant(nanoseconds: 1_000_000_000), wallMilliseconds: 1_700_000_000_000)
     private var waiting: [[DiskRequest]]
@@ -473,7 +473,7 @@ extension MemoryFolder {
 }
 
 /// A class around a core, so that there can be an array of them.
-private final class LoopRigCore {
+final class LoopRigCore {
     var core: LoopCore
     init(_ core: consuming LoopCore) { self.core = core }
 }

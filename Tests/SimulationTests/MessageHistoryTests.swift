@@ -64,6 +64,17 @@ private func subscriber(
         (1...3).map { message(10, nil, by: $0) }
     }
 
+    @Test(
+        "an old message reaches a new subscriber only from a transaction, and only if its entry may be lost",
+        arguments: [nil, "k"], [15, 25])
+    func relayedAgain(key: String?, lossBegins: Int) {
+        let history = MessageHistory(
+            publications: [message(10, 20, by: 1, key: key)],
+            subscribers: [subscriber([0], from: 500)], bound: bound, settledAt: .seconds(20)
+        ).withoutRelays(in: [time(lossBegins)...time(400)])
+        #expect((history.fault == nil) == (key != nil && lossBegins == 15))
+    }
+
     @Test("a message comes once at most, if it was sent, and to its channel's subscribers")
     func atMostOnce() {
         #expect(isRight(inTurn, subscriber([0, 1, 2])))

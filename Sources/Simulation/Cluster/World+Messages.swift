@@ -53,7 +53,7 @@ extension World {
         guard isJudged, let values, violations.isEmpty else { return }
         let found = messages.judge(
             values: allowedLosses.isEmpty ? values.compactMap(\.text) : nil, bound: deliveryBound,
-            settledAt: settledAt)
+            settledAt: settledAt, allowedLosses: allowedLosses)
         for fault in found { violate(fault) }
         messages.markLeaderChanges(leaderChangeTimes)
     }

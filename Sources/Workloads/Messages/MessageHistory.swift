@@ -27,6 +27,24 @@ struct MessageHistory {
         var subscriber: Int
     }
 
+    /// The history without the messages of transactions in these times, in which a power failure may have lost acknowledged entries.
+    /// A channel's shard can forget such a message while the transaction's shard still has it, and relays it again.
+    func withoutRelays(in losses: [ClosedRange<UInt64>]) -> MessageHistory {
+        var history = self
+        for (message, publication) in publications.enumerated()
+        where publication.key != nil
+            && losses.contains(where: {
+                $0.contains(publication.sent) || $0.contains(publication.answered)
+            })
+        {
+            history.publications[message].isDone = nil
+            for index in subscribers.indices {
+                history.subscribers[index].deliveries.removeAll { $0.text == "\(message)" }
+            }
+        }
+        return history
+    }
+
     /// The first thing that is wrong.
     var fault: String? {
         var channels: [String] = []

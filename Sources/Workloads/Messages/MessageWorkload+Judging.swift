@@ -12,8 +12,12 @@ extension MessageWorkload {
     ///     keys don't tell what happened to them, and only the messages are judged.
     ///   - bound: How long nodes may take.
     ///   - settledAt: From when on nothing was under way any more, and all keys with a short life had expired.
+    ///   - allowedLosses: When the durability mode allowed writes to be lost.
     /// - Returns: A sentence for each.
-    package func judge(values: [String]?, bound: DeliveryBound, settledAt: UInt64) -> [String] {
+    package func judge(
+        values: [String]?, bound: DeliveryBound, settledAt: UInt64,
+        allowedLosses: [ClosedRange<UInt64>] = []
+    ) -> [String] {
         var found = Array(faults.prefix(3))
         if let values {
             let order = values.flatMap { $0.split(separator: ",").compactMap { Int($0) } }
@@ -25,7 +29,7 @@ extension MessageWorkload {
         }
         let messages = MessageHistory(
             publications: publications, subscribers: subscribers, bound: bound, settledAt: settledAt
-        )
+        ).withoutRelays(in: allowedLosses)
         for delivery in subscribers.flatMap(\.deliveries) {
             guard let number = Int(delivery.text), publications.indices.contains(number),
                 publications[number].key != nil
