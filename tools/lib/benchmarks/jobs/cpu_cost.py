@@ -13,6 +13,8 @@ from ..processes import scheduling
 from ..rounds import Result, alternating, medians, progress
 
 CLIENTS = 48
+# CPU time depends on the neighbors' use of shared caches, so these rows take more and shorter rounds.
+SPLIT_COUNT = 3
 GET = ("GET", "key:__rand_int__")
 SET = ("SET", "key:__rand_int__", "v" * VALUE_BYTES)
 ZADD = ("ZADD", "scores", "__rand_int__", "member:__rand_int__")
@@ -66,11 +68,11 @@ def run(options: Options) -> Iterator[Result]:
             if not options.selects(row):
                 continue
             progress(f"== {row}: {case.label}")
-            requests = 5000 if options.quick else int(case.requests * options.seconds)
+            requests = 5000 if options.quick else int(case.requests * options.seconds * 2 / SPLIT_COUNT)
             rounds: dict[str, list[Result]] = {name: [] for name in servers}
             for port, _ in servers.values():
                 send(case, port, 5000, is_filling=True)
-            for number in range(options.rounds):
+            for number in range(options.rounds * SPLIT_COUNT):
                 for name in alternating(servers, number):
                     rounds[name].append(measure(case, *servers[name], requests))
             found = {name: medians(results) for name, results in rounds.items()}
@@ -80,10 +82,20 @@ def run(options: Options) -> Iterator[Result]:
                    "peer_median": found[cheapest], "rounds": rounds}
 
 
+def spread(result: Result) -> str:
+    """The lowest and highest ratio within a round."""
+    rounds = result["rounds"]
+    ratios = [peer["cpu_us"] / ours["cpu_us"] for ours, peer in zip(rounds["martlet"], rounds[result["peer"]], strict=True)]
+    return f"{min(ratios):.2f}–{max(ratios):.2f}"
+
+
 def markdown(results: Sequence[Result]) -> list[str]:
     return [*section("CPU time under redis-benchmark", (
         f"{CLIENTS} clients of `redis-benchmark` load one `periodic` node. The peer is whichever of Redis and Valkey used less CPU time, with "
-        "`appendfsync everysec`. The load generator can limit throughput, so the ratio compares CPU time.")),
-        *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Sleeps per 100 pipelines"], 2, [
-            (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**",
+        "`appendfsync everysec`. The load generator can limit throughput, so the ratio compares CPU time. "
+        f"These rows have {len(results[0]['rounds']['martlet'])} rounds.\n\n"
+        "`redis-benchmark` shows a smaller lead for pipelined `GET` than `martlet bench` does. It is too slow to keep Martlet busy, which then "
+        "sleeps between pipelines and pays for waking up.")),
+        *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Spread", "Sleeps per 100 pipelines"], 2, [
+            (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**", spread(result),
              pair(result, "sleeps_per_100_pipelines", ".1f")) for result in results])]
