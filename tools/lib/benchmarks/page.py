@@ -63,8 +63,8 @@ To load your own cluster, use either command. **Both write keys.**
 
 For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load.
 
-`tools/bench --publish` regenerates this page in about a quarter of an hour, and `--resume` continues an interrupted run. It needs {PEERS}
-on the `PATH`, in that order; conda-forge has all three. `tools/setup --extended` installs the job queues. `tools/bench --help` lists further rows, such as collections, TLS, snapshots and eviction.
+`tools/bench --publish` regenerates this page in about 15 minutes, and `--resume` continues an interrupted run. It needs {PEERS}
+on the `PATH`, in that order; conda-forge has all three. `tools/setup --extended` installs the job queues. `tools/bench --help` lists further rows.
 To measure a change, [compare two builds](internals/optimizations.md#measuring-a-change)."""
 
 
@@ -106,8 +106,7 @@ def losses(results: Sequence[Result]) -> list[str]:
             rows.append((label, cost, f"{advantage:.2f}"))
     if not rows:
         return section("Where Martlet loses", "No ratio of this run is below 1.")
-    return [*section("Where Martlet loses", "Beside those of [applications](#applications), these are all ratios below 1. "
-                     "The table of the standalone port also marks **worse** CPU time and latency."),
+    return [*section("Where Martlet loses", "These are all ratios below 1, except for [applications](#applications)."),
             *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
 
 

@@ -138,11 +138,8 @@ def comparison(results: Sequence[Result]) -> list[str]:
 
 def markdown(results: Sequence[Result]) -> list[str]:
     return [*section("Applications", (
-        "Most libraries send one command and wait for its reply. Martlet then pays for replication, which the peer doesn't have. "
-        "The figures in parentheses are Martlet's speed relative to the peer.")), *comparison(results), "",
-        "- **The floor** is a C program that only sends a write to two followers and syncs three logs (`tools/lib/benchmarks/commit_floor.c`).",
+        "Most libraries wait for each reply. The parentheses show Martlet's speed relative to the unreplicated peer.")), *comparison(results), "",
+        "- **The floor** (`tools/lib/benchmarks/commit_floor.c`) only replicates a write and syncs three logs.",
         "- **`SET`** is the median, and **the script** the mean, of one connection of `redis-benchmark`.",
-        "- **Job queues** have one producer and one worker, which run empty jobs in the worker's process. BullMQ is its Python version. "
-        "None of these libraries can send `WAITAOF`, so replicated Valkey can't give them the same guarantee.",
-        "- **On a follower** holds the leadership in place. By default it [moves to the application's node](capacity.md#leaders-follow-clients) "
-        "within a minute, unless clients are spread over the nodes."]
+        "- **Job queues** have one producer, one worker that doesn't fork, and empty jobs. BullMQ is its Python version. None sends `WAITAOF`.",
+        "- **On a follower** holds the leadership in place; by default it [follows the clients](capacity.md#leaders-follow-clients)."]

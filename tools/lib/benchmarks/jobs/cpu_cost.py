@@ -91,11 +91,8 @@ def spread(result: Result) -> str:
 
 def markdown(results: Sequence[Result]) -> list[str]:
     return [*section("CPU time under redis-benchmark", (
-        f"{CLIENTS} clients of `redis-benchmark` load one `periodic` node. The peer is whichever of Redis and Valkey used less CPU time, with "
-        "`appendfsync everysec`. The load generator can limit throughput, so the ratio compares CPU time. "
-        f"These rows have {len(results[0]['rounds']['martlet'])} rounds.\n\n"
-        "`redis-benchmark` shows a smaller lead for pipelined `GET` than `martlet bench` does. It is too slow to keep Martlet busy, which then "
-        "sleeps between pipelines and pays for waking up.")),
+        f"{CLIENTS} clients load one `periodic` node in {len(results[0]['rounds']['martlet'])} rounds, beside the cheaper of Redis and Valkey. "
+        "Pipelined `GET` leads by less than under `martlet bench`: the slower generator lets Martlet sleep between pipelines, and waking up costs CPU time.")),
         *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Spread", "Sleeps per 100 pipelines"], 2, [
             (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**", spread(result),
              pair(result, "sleeps_per_100_pipelines", ".1f")) for result in results])]

@@ -186,9 +186,9 @@ def etcd_method(results: Sequence[Result]) -> str:
     share = max(result["peer_median"]["generator_cpu"] for result in results)
     verdict = "so it may have been the limit" if share > 0.9 else "so it was not saturated, but it competed with etcd for the cores"
     return ("**etcd** has default settings, with clients spread over its members. A write is a `Put`, which also keeps the key's history. "
-            "Locks are uncontended, and a lock with its unlock counts as one request. On etcd, a `Txn` creates a key under an existing lease "
-            "and a `DeleteRange` removes it. That takes two round trips, whereas `LOCK.ACQUIRE` and `LOCK.RELEASE` are sent together, which "
-            "favors Martlet by up to a factor of two. etcd's load comes from a minimal gRPC client in Python, not from `martlet bench`. "
+            "An uncontended lock with its unlock counts as one request. On etcd, that is a `Txn` under an existing lease "
+            "and a `DeleteRange`: two round trips, whereas `LOCK.ACQUIRE` and `LOCK.RELEASE` are sent together, which "
+            "favors Martlet by up to a factor of two. etcd's load comes from a minimal gRPC client in Python. "
             f"It used up to {share * 100:.0f} % of a core, {verdict}.")
 
 
