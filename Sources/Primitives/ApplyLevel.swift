@@ -69,6 +69,8 @@ package enum ApplyLevel {
     package static let equalReplies: UInt16 = 15
     /// Lua collects garbage.
     package static let garbageCollection: UInt16 = 15
+    /// Scripts that change nothing skip the log.
+    package static let scriptTrials: UInt16 = 15
     /// A script waits for the memory that other scripts hold, instead of getting a share.
     package static let scriptAdmission: UInt16 = 15
     /// `CLIENT PAUSE`, `CLIENT KILL` and `min-replicas-to-write` act on all nodes and proxies.
@@ -93,6 +95,8 @@ package enum ApplyLevel {
     package static let spreadRules: UInt16 = 15
     /// Peers answer polls for key samples, and the leader of database 0 reports its load.
     package static let keySamples: UInt16 = 15
+    /// Nodes report their round trips, replicas gather on few sets of nodes, and clients may allow stale reads.
+    package static let proximity: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

@@ -53,7 +53,7 @@ def test_idle_poll_skips_the_log(nodes, leader, form):
 
 
 @pytest.mark.parametrize("words", ["SPOP none", "SPOP none 3", "LMPOP 2 none other LEFT", "ZMPOP 1 none MIN COUNT 2", "LTRIM none 10 -1",
-                                   "ZREMRANGEBYSCORE none 0 5"])
+                                   "ZREMRANGEBYSCORE none 0 5", "ZREM none a", "SREM none a b", "LREM none 0 a"])
 def test_empty_pop_skips_the_log(leader, words):
     assert logged_count(leader, leader, *words.split())[1] < POLL_COUNT / 2
 

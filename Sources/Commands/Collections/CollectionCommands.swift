@@ -25,6 +25,15 @@ enum CollectionCommands {
         }
     }
 
+    /// Answers `SREM` or `ZREM` if the key is absent.
+    static func peekRemoveMembers(of type: ValueType) -> PeekBody {
+        { keyspace, request, context, reply throws(CommandError) in
+            if try context.locate(request[1], of: type, in: keyspace).isPresent { return false }
+            reply.integer(0)
+            return true
+        }
+    }
+
     /// `SSCAN` and `ZSCAN`.
     static func scan(_ type: ValueType) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in

@@ -115,7 +115,8 @@ extension ListCommands {
             "Removes the elements of a list that are equal to one.",
             since: "1.0.0", group: .list, complexity: "O(N) for N elements that are passed.",
             flags: [.write], keys: "RW delete",
-            does: .write(.long, .namedKeys, .change("lrem", .list)), body: .write(lrem)),
+            does: .write(.long, .namedKeys, .change("lrem", .list)),
+            body: .write(lrem, peek: peekLrem)),
         Command(
             "LSET key index element",
             "Replaces the element at an index of a list.",

@@ -99,7 +99,9 @@ extension SetCommands {
             since: "1.0.0", group: .set, complexity: "O(log N) for each member.",
             flags: [.write, .fast], keys: "RW delete",
             does: .write(.brief, .namedKeys, .change("srem", .set)),
-            body: .write(CollectionCommands.removeMembers(of: .set))),
+            body: .write(
+                CollectionCommands.removeMembers(of: .set),
+                peek: CollectionCommands.peekRemoveMembers(of: .set))),
         Command(
             "SSCAN key cursor [MATCH pattern] [COUNT count]",
             "Answers the next members of a walk through a set.",

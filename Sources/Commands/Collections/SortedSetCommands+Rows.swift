@@ -187,7 +187,9 @@ extension SortedSetCommands {
             since: "1.2.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .fast], keys: "RW delete",
             does: .write(.brief, .namedKeys, .change("zrem", .sortedSet)),
-            body: .write(CollectionCommands.removeMembers(of: .sortedSet))),
+            body: .write(
+                CollectionCommands.removeMembers(of: .sortedSet),
+                peek: CollectionCommands.peekRemoveMembers(of: .sortedSet))),
         Command(
             "ZREMRANGEBYLEX key min max",
             "Removes the members between two strings, where all have one score.",

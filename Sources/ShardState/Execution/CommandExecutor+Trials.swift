@@ -27,7 +27,7 @@ extension CommandExecutor {
         let key = TrialBackoff.Key(request[1])
         // `MONITOR` and `keymiss` events would report the calls of a failed trial twice.
         guard case .run(let form)? = table.rows[row].script,
-            machine.level >= ApplyLevel.garbageCollection, !scriptTrace.isOn,
+            machine.level >= ApplyLevel.scriptTrials, !scriptTrace.isOn,
             !(machine.interest.wantsEvents && machine.interest.eventClasses.contains(.miss)),
             trialBackoff.admits(key, now: present.boot)
         else { return false }
