@@ -83,10 +83,7 @@ extension LoopShell {
         let client = Client(connection: connection, id: id, place: place)
         while clients.count <= Int(id.index) { clients.append(nil) }
         clients[Int(id.index)] = client
-        connection.onReceive = { [unowned self] _, bytes in
-            needsEndOfTurn = true
-            core.clientReceived(id, bytes, now: eventTime())
-        }
+        connection.onReceive = { [unowned self] _, bytes in received(bytes, from: id) }
         connection.onWritable = { [unowned self] _ in
             needsEndOfTurn = true
             flush(id)
@@ -110,6 +107,13 @@ extension LoopShell {
             core.clientHalfClosed(id, now: eventTime())
         }
         resume(id)
+    }
+
+    /// A method, because a closure would retain the shell for each access.
+    @inline(never)
+    private func received(_ bytes: Span<UInt8>, from id: ConnectionID) {
+        needsEndOfTurn = true
+        core.clientReceived(id, bytes, now: eventTime())
     }
 
     /// Sends what the core has for the client, as far as the socket takes it.
