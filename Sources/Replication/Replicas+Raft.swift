@@ -122,12 +122,7 @@ extension Replicas {
     private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
         shard.local.attach(shard.ownedMachine)
-        shard.local.receipts.reset(floor: shard.appliedIndex)
-        // A recovered snapshot has no messages, so no feed can resume before it.
-        if shard.appliedIndex > .zero {
-            shard.local.resetMessages(
-                at: FeedPosition(term: shard.appliedTerm, index: shard.appliedIndex))
-        }
+        if shard.appliedIndex > .zero { shard.forgetHistory() }
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
     }

@@ -387,8 +387,13 @@ package struct Shard: ~Copyable {
         appliedStamp = max(appliedStamp, snapshot.stamp)
         appliedConfiguration = snapshot.configuration
         slotsSince = snapshot.index
-        local.receipts.reset(floor: snapshot.index)
-        local.resetMessages(at: FeedPosition(term: snapshot.term, index: snapshot.index))
+        forgetHistory()
+    }
+
+    /// A snapshot has neither receipts nor messages, so no verdict or feed may reach back beyond it.
+    func forgetHistory() {
+        local.receipts.reset(floor: appliedIndex)
+        local.resetMessages(at: FeedPosition(term: appliedTerm, index: appliedIndex))
     }
 
     /// Counts again what the log holds in memory, after entries were taken away from its end.
