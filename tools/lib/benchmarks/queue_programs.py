@@ -73,6 +73,10 @@ def celery(url: str, name: str) -> tuple[Producer, Worker]:
 
 
 def main(library: str, role: str, port: str, name: str) -> None:
+    if os.environ.get("WAITAOF"):
+        from . import waitaof
+
+        waitaof.install()
     enqueue, work = {"bullmq": bullmq, "rq": rq, "huey": huey, "celery": celery}[library](f"redis://127.0.0.1:{port}", name)
     if role == "worker":
         work()

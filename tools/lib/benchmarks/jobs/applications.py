@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import harness
 
-from .. import peers, redis_benchmark
+from .. import peers, redis_benchmark, valkey_servers
 from ..formatting import section, table
 from ..load_generator import VALUE_BYTES
 from ..options import Options
@@ -36,6 +36,8 @@ class Library(NamedTuple):
 LIBRARIES = {"bullmq": Library("BullMQ", 600), "rq": Library("RQ", 200), "huey": Library("Huey", 2000),
              "sidekiq": Library("Sidekiq", 1500), "celery": Library("Celery", 400)}
 ROWS = (WRITE, POLL, *LIBRARIES)
+# The side with Valkey, two replicas and `WAITAOF`, and the libraries that waitaof.py can make send it.
+REPLICATED, WAITING_LIBRARIES = "waitaof", ("bullmq", "rq", "huey")
 # Measures one round: microseconds per request, or jobs per second.
 Side = Callable[[], float]
 
@@ -57,9 +59,11 @@ def floor(stack: contextlib.ExitStack) -> Side:
     return lambda: float(subprocess.run([folder / "floor", folder], check=True, stdout=subprocess.PIPE).stdout)
 
 
-def job_queue(library: str, name: str, port: int, job_count: int, stack: contextlib.ExitStack) -> Side:
+def job_queue(library: str, side: str, port: int, job_count: int, stack: contextlib.ExitStack) -> Side:
     """Starts a producer and a worker, and warms them up."""
-    environment = dict(os.environ, PYTHONPATH=str(FOLDER.parent), PYTHONDONTWRITEBYTECODE="1", QUEUE=name, REDIS_URL=f"redis://127.0.0.1:{port}")
+    name = library + side
+    environment = dict(os.environ, PYTHONPATH=str(FOLDER.parent), PYTHONDONTWRITEBYTECODE="1", QUEUE=name, REDIS_URL=f"redis://127.0.0.1:{port}",
+                       WAITAOF="1" * (side == REPLICATED))
     ruby = FOLDER / "sidekiq_program.rb"
     log = stack.enter_context(harness.folder()) / "log"
 
@@ -98,7 +102,9 @@ def sides_of(row: str, ports: dict[str, int], options: Options, stack: contextli
         return {"floor": floor(stack)} | {side: functools.partial(write_time, port, scaled(2000)) for side, port in ports.items()}
     if row == POLL:
         return {side: functools.partial(poll_time, port, scaled(10_000)) for side, port in ports.items()}
-    return {side: job_queue(row, f"{row}{side}", port, scaled(LIBRARIES[row].job_count), stack) for side, port in ports.items()}
+    if row in WAITING_LIBRARIES and (valkey := peers.newest("Valkey", valkey_servers.PROGRAM)):
+        ports = ports | {REPLICATED: stack.enter_context(valkey_servers.running(peers.ALWAYS, 2, valkey.path))[0]}
+    return {side: job_queue(row, side, port, scaled(LIBRARIES[row].job_count), stack) for side, port in ports.items()}
 
 
 def run(options: Options) -> Iterator[Result]:
@@ -136,10 +142,17 @@ def comparison(results: Sequence[Result]) -> list[str]:
                  [cells(result) for result in results])
 
 
+def replicated_text(results: Sequence[Result]) -> str:
+    rates = [f"{LIBRARIES[result['row']].label} {statistics.median(result['rounds'][REPLICATED]):,.0f}"
+             for result in results if REPLICATED in result["rounds"]]
+    return f" Patched to send it, they reach on Valkey with two replicas: {', '.join(rates)}." if rates else ""
+
+
 def markdown(results: Sequence[Result]) -> list[str]:
     return [*section("Applications", (
         "Most libraries wait for each reply. The parentheses show Martlet's speed relative to the unreplicated peer.")), *comparison(results), "",
         "- **The floor** (`tools/lib/benchmarks/commit_floor.c`) only replicates a write and syncs three logs.",
         "- **`SET`** is the median, and **the script** the mean, of one connection of `redis-benchmark`.",
-        "- **Job queues** have one producer, one worker that doesn't fork, and empty jobs. BullMQ is its Python version. None sends `WAITAOF`.",
+        "- **Job queues** have one producer, one worker that doesn't fork, and empty jobs. BullMQ is its Python version. None sends `WAITAOF`."
+        + replicated_text(results),
         "- **On a follower** holds the leadership in place; by default it [follows the clients](capacity.md#leaders-follow-clients)."]
