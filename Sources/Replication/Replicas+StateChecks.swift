@@ -97,7 +97,9 @@ extension Replicas {
         shards[index].check.finish(hash)
         let members = shards[index].raft.configuration.members
         shards[index].check.forgetReports(exceptOf: members)
-        for member in members where member.replica != shards[index].replica {
+        for member in members
+        where member.replica != shards[index].replica && shards[index].check.isReported(to: member)
+        {
             sendStateReport(of: index, to: member.node, wantsAnswer: true, using: &services)
         }
     }

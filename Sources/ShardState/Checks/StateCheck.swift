@@ -54,6 +54,12 @@ package struct StateCheck: Sendable {
         }
     }
 
+    /// Whether `member` is sent this replica's hash unasked. Only the voters' hashes decide, so learners don't exchange theirs.
+    package func isReported(to member: Member) -> Bool {
+        configuration.hasVote(member.replica)
+            || reports.contains { $0.from == member && $0.index == index }
+    }
+
     /// Forgets what replicas have said that are no members any more.
     package mutating func forgetReports(exceptOf members: [Member]) {
         reports.removeAll { !members.contains($0.from) }
