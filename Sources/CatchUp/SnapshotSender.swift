@@ -24,6 +24,8 @@ package struct SnapshotSender {
         var sentByteCount = 0
         var acknowledgedByteCount = 0
         var isReading = false
+        /// What the bandwidth allows in two round trips to the follower.
+        var pipelinedByteCount = 0
 
         func isOf(_ group: GroupID, _ index: LogIndex) -> Bool {
             target.group == group && snapshot.metadata.index == index
@@ -53,8 +55,9 @@ package struct SnapshotSender {
     /// Both sides drop a transfer after so long without progress.
     static let staleMilliseconds = 10_000
     private static let resendMilliseconds = 1000
-    /// So many chunks may be unacknowledged.
+    /// So many chunks may be unacknowledged, besides those that a long round trip keeps in flight.
     private static let windowCount = 4
+    private static let pipelinedByteLimit = 32 << 20
 
     /// `cluster.move-rate`, or what `CONFIG SET` has set in its place.
     package var moveByteCount = GrowthSettings().moveByteCount
@@ -119,14 +122,19 @@ package struct SnapshotSender {
     }
 
     package mutating func tick(
-        byteCountPerSecond: Int, paced: [Target], now: Instant, into effects: inout [SnapshotEffect]
+        byteCountPerSecond: Int, paced: [Target], roundTrips: SortedMap<NodeID, Int> = SortedMap(),
+        now: Instant, into effects: inout [SnapshotEffect]
     ) {
         allowance.grow(byteCountPerSecond: byteCountPerSecond, now: now)
         moveAllowance.grow(byteCountPerSecond: moveByteCount, now: now)
         guard !transfers.isEmpty else { return }
         drop(into: &effects) { now.milliseconds(since: $0.lastProgress) > Self.staleMilliseconds }
         for position in transfers.indices {
-            transfers[position].isPaced = paced.contains(transfers[position].target)
+            let target = transfers[position].target
+            transfers[position].isPaced = paced.contains(target)
+            transfers[position].pipelinedByteCount = min(
+                Self.pipelinedByteLimit,
+                byteCountPerSecond / 500 * (roundTrips[target.member.node] ?? 0))
             readChunk(of: position, into: &effects)
         }
     }
@@ -216,7 +224,8 @@ package struct SnapshotSender {
             transfer.target.group, transfer.snapshot.metadata.index, transfer.sentByteCount
         )
         guard !transfer.isReading, offset < transfer.snapshot.byteCount,
-            offset - transfer.acknowledgedByteCount < Self.windowCount * chunkByteCount,
+            offset - transfer.acknowledgedByteCount < Self.windowCount * chunkByteCount
+                + transfer.pipelinedByteCount,
             allowance.byteCount > 0, !transfer.isPaced || moveAllowance.byteCount > 0
         else { return }
         let count = min(chunkByteCount, transfer.snapshot.byteCount - offset)

@@ -7,6 +7,8 @@ import Primitives
 struct EarlyElection: Sendable {
     /// The interval between the campaigns of successive voters: two ticks.
     fileprivate static let staggerMilliseconds = 20
+    /// The head start of the better candidates; see ``RaftGroup/defersElections``.
+    fileprivate static let deferralMilliseconds = 150
 
     /// The suspected leader's term.
     fileprivate let term: Term
@@ -23,10 +25,11 @@ extension RaftGroup {
         guard role == .follower, leader?.node == node, earlyElection == nil else { return false }
         if settings.fault == .promiseWaived { promisedUntil = now.boot }
         let rank = configuration.voters.count { $0.node != node && campaignsEarlier($0.replica) }
+        let deferral = defersElections ? EarlyElection.deferralMilliseconds : 0
         earlyElection = EarlyElection(
             term: term,
             campaignAt: max(now.boot, promisedUntil).advanced(
-                milliseconds: rank * EarlyElection.staggerMilliseconds))
+                milliseconds: rank * EarlyElection.staggerMilliseconds + deferral))
         return true
     }
 

@@ -163,6 +163,10 @@ extension RaftGroup {
             self.message(body, to: message.from, term: isGranted ? message.term : term),
             into: &effects)
         guard message.term > term else { return }
+        // The better candidate lacks entries, so waiting for it would only prolong the failover.
+        if defersElections, !isGranted, role == .follower, leader != nil, earlyElection == nil {
+            electionDeadline = now.boot
+        }
         orderEarlyElection(against: message.from.replica, request, now: now, into: &effects)
     }
 

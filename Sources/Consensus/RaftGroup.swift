@@ -80,6 +80,8 @@ package struct RaftGroup: Sendable {
     var amnesia: Amnesia?
     /// Elections that this replica has left to others since it last heard of a leader.
     var postponedElectionCount = 0
+    /// Whether another follower would make a better leader, by its zone or its round trips. This replica then campaigns late.
+    package var defersElections = false
     /// Until then it asks for the group's first election in each tick; see ``beginLife(leadersStamp:now:)``.
     var eagerUntil = Instant.zero
 
@@ -362,7 +364,10 @@ package struct RaftGroup: Sendable {
     var quorum: Quorum { Quorum(configuration, fault: settings.fault) }
 
     mutating func resetElectionDeadline(_ now: Moment) {
-        let extra = generator.below(settings.electionMilliseconds)
+        var extra = generator.below(settings.electionMilliseconds)
+        if defersElections, role == .follower, leader != nil {
+            extra += settings.electionMilliseconds
+        }
         electionDeadline = now.boot.advanced(
             milliseconds: settings.electionMilliseconds + extra)
     }

@@ -31,7 +31,7 @@ struct GrowthWatch: Sendable {
     /// When each replica that has moved in the last period was last seen on its way.
     var arrivals = SortedMap<ReplicaID, Instant>()
     var loads = ShardLoads()
-    var affinity = LeaderAffinity()
+    var affinity = ClientOrigins()
     var windowBeganAt: Instant
     /// When each planned split was first seen, by its child.
     var splitsSince = SortedMap<GroupID, Instant>()

@@ -60,12 +60,9 @@ extension HomeCore {
             return
         }
         guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
-        let preferred =
-            directory.parameters["cluster-leader-affinity"] == "no"
-            ? SortedMap() : growth.affinity.preferredLeaders
         let moves = Placement.leaderMoves(
             directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
-            preferred: preferred,
+            policy: leaderPolicy,
             limit: max(settings.maxMoveCount, alive.count / 4)
         )
         .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
@@ -75,8 +72,7 @@ extension HomeCore {
                 .log(
                     .info,
                     "moving the leadership of shard \(move.shard) from node \(label(move.from)) to \(label(move.to)) "
-                        + (preferred[move.shard] == move.to
-                            ? reason(following: move.shard) : "to rebalance load")))
+                        + reason(for: move)))
             if move.from == nodeID {
                 moveLeader(of: move.shard, to: move.to, into: &effects)
             } else {
@@ -84,6 +80,35 @@ extension HomeCore {
                     .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
             }
         }
+    }
+
+    private var leaderPolicy: LeaderPolicy {
+        var policy = LeaderPolicy()
+        (policy.zones, policy.distances) = (directory.leaderZones, distanceWatch.distances)
+        if directory.parameters["cluster-leader-affinity"] != "no" {
+            growth.affinity.apply(to: &policy)
+        }
+        return policy
+    }
+
+    private func reason(for move: LeaderMove) -> String {
+        switch move.reason {
+        case .zoneSetting: "because its zone is preferred (cluster-leader-zones)"
+        case .clients: reason(following: move.shard)
+        case .distance: "because it is nearer to the other replicas"
+        case .load: "to rebalance load"
+        }
+    }
+
+    /// The live replicas that should lead a shard once its present leader is gone; empty if it makes no difference.
+    private func heirs(of status: GroupStatus, by policy: LeaderPolicy) -> [NodeID] {
+        guard !policy.isNeutral, let shard = directory.shards[status.group],
+            let leader = status.leader
+        else { return [] }
+        let followers = shard.replicas.map(\.node).filter {
+            $0 != leader.node && healthByGossip(of: $0) == .alive && !slowNodes.contains($0)
+        }
+        return policy.candidates(for: shard, among: followers, in: directory).nodes
     }
 
     private func reason(following shard: GroupID) -> String {
@@ -156,11 +181,12 @@ extension HomeCore {
         let present = links.map(\.node).filter { node in
             !isOutdated(node) && gossip.member(node).map { $0.status <= .suspect } ?? false
         }
-        for question in slowNodes.questions(to: present, now: now) {
+        for question in slowNodes.questions(to: neighbours(among: present), now: now) {
             send(.question(question.number), to: question.node, into: &effects)
         }
         guard now >= nextComparisonAt else { return }
         nextComparisonAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        watchDistances(now: now, into: &effects)
         let disk = diskDelays.values.max() ?? 0
         let delays = slowNodes.measured + [NodeDelay(node: nodeID, milliseconds: disk)]
         slowNodes.learn(delays, isSlow: isSlow, from: nodeID, now: now)
@@ -185,6 +211,42 @@ extension HomeCore {
         }
         guard slowLead.isToEnd(isSlow: isSlow, now: now), drain == nil else { return }
         handOver(to: nodesFitToLead(now: now), into: &effects)
+    }
+
+    /// The peers to probe: in a large cluster only those that share a shard with this node, and two on each side by ID.
+    private func neighbours(among peers: [NodeID]) -> [NodeID] {
+        guard peers.count > 8, let own = directory.nodes.index(of: nodeID) else { return peers }
+        let nodes = directory.nodes.keys
+        var isNeighbour = SortedMap<NodeID, Bool>()
+        for offset in -2...2 {
+            isNeighbour[nodes[(own + offset + 2 * nodes.count) % nodes.count]] = true
+        }
+        for group in ownReports.keys {
+            guard let shard = directory.shards[group] else { continue }
+            for member in shard.replicas + shard.coming { isNeighbour[member.node] = true }
+        }
+        return peers.filter { isNeighbour[$0] != nil }
+    }
+
+    /// Reports this node's round trips to its peers, and tells the event loops what follows from them.
+    private mutating func watchDistances(now: Instant, into effects: inout [HomeEffect]) {
+        if let report = distanceWatch.measure(
+            slowNodes.roundTrips, on: nodeID, in: directory, now: now)
+        {
+            for link in links
+            where peerLevels[link.node] ?? ApplyLevel.first >= ApplyLevel.proximity {
+                send(.distances(report), to: link.node, into: &effects)
+            }
+        }
+        let policy = leaderPolicy
+        let deferring: [GroupID] = ownReports.values.compactMap { report in
+            let heirs = heirs(of: report.status, by: policy)
+            return report.status.isLeader || heirs.isEmpty || heirs.contains(nodeID)
+                ? nil : report.status.group
+        }
+        if let proximity = distanceWatch.proximity(deferring: deferring) {
+            post(toEachLoop: .proximity(proximity), into: &effects)
+        }
     }
 
     /// Whether this node answers much later than others, and so is to lead nothing.
@@ -268,7 +330,17 @@ extension HomeCore {
                 && status.configuration.voters.contains(follower.member)
         }
         let best = candidates.map { fitness(of: $0) }.max()
-        return candidates.filter { fitness(of: $0) == best }
+        let fittest = candidates.filter { fitness(of: $0) == best }
+        guard let shard = directory.shards[status.group] else { return fittest }
+        // A follower that is stopping or behind must not displace a more distant one.
+        let able = fittest.filter {
+            isClose($0, to: status) && healthByGossip(of: $0.member.node) == .alive
+        }
+        let policy = leaderPolicy
+        guard !policy.isNeutral, !able.isEmpty else { return fittest }
+        let preferred = policy.candidates(for: shard, among: able.map(\.member.node), in: directory)
+            .nodes
+        return able.filter { preferred.contains($0.member.node) }
     }
 
     private func fitness(of follower: FollowerStatus) -> Int {

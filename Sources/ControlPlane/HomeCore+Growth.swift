@@ -68,19 +68,19 @@ extension HomeCore {
         }
         let elapsed = now.milliseconds(since: growth.periodBeganAt)
         guard elapsed >= period else { return }
-        growth.loads.endPeriod(milliseconds: elapsed, shards: directory.shards.keys)
+        growth.loads.endPeriod(milliseconds: elapsed, widths: directory.shardWidths)
         growth.periodBeganAt = now
     }
 
     private mutating func watchAffinity(now: Instant) {
         let elapsed = now.milliseconds(since: growth.windowBeganAt)
         let period = settings.cluster.growth.periodMilliseconds
-        guard elapsed >= min(period, LeaderAffinity.windowMilliseconds) else { return }
+        guard elapsed >= min(period, ClientOrigins.windowMilliseconds) else { return }
         growth.windowBeganAt = now
         growth.affinity.endWindow(milliseconds: elapsed)
         // A node of an older release reports no round trips, and may have the most.
         let reports = directory.nodes.keys.compactMap { activity(of: $0, now: now) }
-        if reports.contains(where: { $0.roundTrips == nil }) { growth.affinity = LeaderAffinity() }
+        if reports.contains(where: { $0.roundTrips == nil }) { growth.affinity = ClientOrigins() }
     }
 
     // MARK: Facts

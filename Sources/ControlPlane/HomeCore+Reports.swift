@@ -134,7 +134,8 @@ extension HomeCore {
         for (number, count) in (activity.roundTrips ?? []).enumerated() {
             guard let shard = DatabaseID.whole(number).slot.flatMap({ directory.shard(of: $0) })
             else { continue }
-            growth.affinity.add(roundTripCount: count, from: node, to: shard)
+            let zone = directory.nodes[node]?.labels.zone ?? ""
+            growth.affinity.add(roundTripCount: count, from: node, in: zone, to: shard)
         }
     }
 

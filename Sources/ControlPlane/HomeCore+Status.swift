@@ -59,6 +59,7 @@ extension HomeCore {
         if let databaseZeroWarning { all.append(.init(.databaseZeroIgnored, databaseZeroWarning)) }
         if let directoryWarning { all.append(.init(.noMetadataLeader, directoryWarning)) }
         if let minReplicasWarning { all.append(.init(.tooFewReplicas, minReplicasWarning)) }
+        all += unknownNameWarnings.map { ClusterWarning(.suspiciousSetting, $0) }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
         all += laggingNodes.copies.map { node in
@@ -85,6 +86,21 @@ extension HomeCore {
         directory.isFormed && directoryLeader == nil
             ? "the metadata group has no known leader: membership and parameter changes are unavailable"
             : nil
+    }
+
+    /// `CONFIG SET` checks these names, but zones and users can disappear later.
+    private var unknownNameWarnings: [String] {
+        let zones = directory.leaderZones.filter { zone in
+            !directory.nodes.values.contains { $0.labels.zone == zone }
+        }
+        let rules = try? StalenessRules(directory.parameters[ParameterTable.staleUsers.name] ?? "")
+        let users = (rules?.bounds.keys ?? []).filter {
+            $0 != .standard && directory.users[$0] == nil
+        }
+        return zones.map { "cluster-leader-zones names zone '\($0)', which has no node" }
+            + users.map {
+                "max-staleness-users names the deleted user '\($0)': a new user of that name would get stale reads"
+            }
     }
 
     private var minReplicasWarning: String? {

@@ -50,6 +50,7 @@ package struct HomeCore: ~Copyable {
     /// Set while this node leaves because its process is to end.
     var ownDeparture: OwnDeparture?
     var slowNodes = SlowNodes()
+    var distanceWatch = DistanceWatch()
     var slowLead = SlowLead()
     var masterWatch: MasterWatch
     var isolationWatch: IsolationWatch
@@ -305,6 +306,7 @@ package struct HomeCore: ~Copyable {
             guard !directory.isFormed else { return }
             roster.note(labels, of: node)
             leadDirectory(now: now.boot, into: &effects)
+        case .distances(let roundTrips): distanceWatch.learn(roundTrips, from: node)
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
@@ -389,7 +391,8 @@ package struct HomeCore: ~Copyable {
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory,
             .changeDirectoryMembers,
             .transferLeadership, .goOn,
-            .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
+            .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
+            .continueApplying,
             .continueInBackground,
             .parametersChanged, .parametersRefused, .isolation, .usersAreCurrent:
             preconditionFailure("a loop posted \(message) to the home")
@@ -403,6 +406,7 @@ package struct HomeCore: ~Copyable {
     ) {
         peerLevels[node] = applyLevel
         isLetIn = true
+        distanceWatch.reportSoon()
         // It may have started again, with other settings.
         learn(loopPorts: [], of: node, now: now.boot, into: &effects)
         tellLoopPorts(to: node, into: &effects)

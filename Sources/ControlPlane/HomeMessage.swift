@@ -47,6 +47,8 @@ package enum HomeMessage: Equatable, Sendable {
     case loopPorts([UInt16])
     /// To the metadata leader, until the shards exist: the sender's zone and weight. Needs ``ApplyLevel/bootstrapLabels``.
     case labels(NodeLabels)
+    /// The sender's round trips to its peers, in milliseconds. Needs ``ApplyLevel/proximity``.
+    case distances(SortedMap<NodeID, Int>)
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -69,6 +71,7 @@ package enum HomeMessage: Equatable, Sendable {
         case loopPorts = 17
         case masterHeartbeat = 32
         case labels = 48
+        case distances = 49
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -116,6 +119,13 @@ package enum HomeMessage: Equatable, Sendable {
         case .labels(let labels):
             bytes.append(Kind.labels.rawValue)
             labels.encode(into: &bytes)
+        case .distances(let roundTrips):
+            bytes.append(Kind.distances.rawValue)
+            bytes.append(littleEndian: UInt32(roundTrips.count))
+            for (node, milliseconds) in roundTrips {
+                bytes.append(littleEndian: node.rawValue)
+                bytes.append(littleEndian: UInt16(clamping: milliseconds))
+            }
         case .running(let start):
             bytes.append(Kind.running.rawValue)
             start.encode(into: &bytes)
@@ -218,6 +228,13 @@ package enum HomeMessage: Equatable, Sendable {
         case .removed: self = .removed
         case .masterHeartbeat: self = .masterHeartbeat
         case .labels: self = .labels(try NodeLabels(reading: &reader))
+        case .distances:
+            var roundTrips = SortedMap<NodeID, Int>()
+            for _ in 0..<(try reader.read(UInt32.self, "round trips")) {
+                let node = NodeID(try reader.read(UInt64.self, "node"))
+                roundTrips[node] = Int(try reader.read(UInt16.self, "round trip"))
+            }
+            self = .distances(roundTrips)
         case .running: self = .running(try ProcessStart(reading: &reader))
         case .question: self = .question(try reader.read(UInt64.self, "number"))
         case .answer: self = .answer(try reader.read(UInt64.self, "number"))

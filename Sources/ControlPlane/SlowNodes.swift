@@ -104,6 +104,17 @@ struct SlowNodes: Sendable {
         }
     }
 
+    /// The fastest recent answer of each peer that has given a few.
+    var roundTrips: [NodeDelay] {
+        peers.compactMap { node, peer in
+            let answers = peer.delays.filter { $0 < lostMilliseconds }
+            guard answers.count >= leastRoundTripCount, let fastest = answers.min() else {
+                return nil
+            }
+            return NodeDelay(node: node, milliseconds: fastest)
+        }
+    }
+
     /// A node says what it measures, and whether it finds itself slow.
     mutating func learn(_ delays: [NodeDelay], isSlow: Bool, from node: NodeID, now: Instant) {
         reports[node] = Report(delays: delays, isSlow: isSlow, at: now)
@@ -135,11 +146,12 @@ struct SlowNodes: Sendable {
         standings.removeAll { node, _ in delays[node] == nil }
         lapses.removeAll { _, lapse in now.milliseconds(since: lapse.at) > relapseMilliseconds }
         var lines: [(level: LogLevel, text: String)] = []
-        for delay in usual {
-            let others = usual.filter { $0.node != delay.node }.map(\.milliseconds).sorted()
-            // Where half of the others are slow too, nobody stands out.
-            guard !others.isEmpty else { continue }
-            if let line = judge(delay, others: others[others.count / 2], now: now, label: label) {
+        let sorted = usual.map(\.milliseconds).sorted()
+        let middle = (sorted.count - 1) / 2
+        for delay in usual where sorted.count > 1 {
+            // The median of the others: where half of them are slow too, nobody stands out.
+            let others = sorted[delay.milliseconds > sorted[middle] ? middle : middle + 1]
+            if let line = judge(delay, others: others, now: now, label: label) {
                 lines.append(line)
             }
         }
@@ -205,6 +217,7 @@ struct SlowNodes: Sendable {
 /// How often a peer is asked, and how many of its answers count: those of the last twelve seconds.
 private let intervalMilliseconds = 500
 private let sampleCount = 24
+private let leastRoundTripCount = 4
 /// After so long there will be no answer.
 private let lostMilliseconds = 2_000
 /// A tick that comes so late says that this process stood still.

@@ -36,6 +36,8 @@ package enum CoreMessage: Sendable {
     case leaderHints([LeaderHint])
     /// All nodes of the directory that don't answer, whenever that changes.
     case absentNodes([NodeID])
+    /// Whenever it changes.
+    case proximity(Proximity)
     /// The ports that a node's loops have for clients, whenever that changes; empty: none.
     case loopPorts([UInt16], of: NodeID)
     /// The cluster's identity, once it is known.

@@ -3,6 +3,11 @@ import Primitives
 import Topology
 
 extension DirectoryState {
+    /// The zones of `cluster-leader-zones`.
+    package var leaderZones: [String] {
+        (parameters[ParameterTable.leaderZones.name] ?? "").split(separator: " ").map(String.init)
+    }
+
     /// A numeric parameter, clamped to its range and to ``largestQuantity``; `nil` if it isn't set.
     package func number(ofParameter name: String) -> Int? {
         guard let text = parameters[name] else { return nil }

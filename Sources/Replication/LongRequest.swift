@@ -47,9 +47,11 @@ extension Replicas {
     }
 
     /// Adds the next part of the shard's long request to the open batch, unless enough of them are on their way.
-    package mutating func addPart(to shard: ShardIndex, using services: inout LoopServices) {
+    package mutating func addPart(
+        to shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
         guard !shards[shard].open.hasPart, !shards[shard].raft.isTransferring,
-            partCountUnderWay(of: shard) < partLimit,
+            hasRoomForPart(shard, now: now.boot, services),
             var request = shards[shard].longRequest.take()
         else { return }
         if request.term != shards[shard].raft.term {
@@ -104,6 +106,22 @@ extension Replicas {
         shards[shard].open.hasPart = true
     }
 
+    /// Over a long round trip the window grows as TCP's does. It closes while parts queue up, because they delay heartbeats.
+    private func hasRoomForPart(
+        _ shard: ShardIndex, now: Instant, _ services: borrowing LoopServices
+    ) -> Bool {
+        let count = partCountUnderWay(of: shard)
+        if count < partLimit { return true }
+        let roundTrip = services.cluster.proximity.commitTime(
+            among: shards[shard].raft.configuration.voters)
+        let sentCount =
+            (shards[shard].longRequest?.sentByteCount ?? 0) / services.settings.partByteCount
+        guard let oldest = shards[shard].oldestProposed?.proposedAt else { return false }
+        // One part per millisecond of the round trip is a gigabit per second.
+        return count < min(roundTrip, firstPartCount + sentCount - count)
+            && now.milliseconds(since: oldest) < 2 * roundTrip
+    }
+
     private func partCountUnderWay(of shard: ShardIndex) -> Int {
         shards[shard].proposed[shards[shard].firstProposed...].count { $0.batch.hasPart }
     }
@@ -142,3 +160,5 @@ extension Replicas {
 
 /// How many parts of a request may be proposed and not applied: one is written while the one before is acknowledged.
 private let partLimit = 2
+/// The same over a long round trip, before any part is acknowledged.
+private let firstPartCount = 8

@@ -2,6 +2,14 @@ import Primitives
 import Sessions
 
 extension Replicas {
+    /// Has the replicas of these groups, and no others, campaign late.
+    package mutating func deferElections(in groups: [GroupID]) {
+        for index in shards.indices { shards[index].raft.defersElections = false }
+        for group in groups {
+            if let index = shardIndexes[group] { shards[index].raft.defersElections = true }
+        }
+    }
+
     /// Prepares early elections in the groups that `node` leads, because it refuses connections.
     package mutating func suspect(_ node: NodeID, now: Moment, using services: inout LoopServices) {
         var count = 0

@@ -289,7 +289,7 @@ extension Replicas {
     /// Turns the shard's open batch into an entry.
     mutating func closeBatch(of index: ShardIndex, now: Moment, using services: inout LoopServices)
     {
-        if shards[index].longRequest != nil { addPart(to: index, using: &services) }
+        if shards[index].longRequest != nil { addPart(to: index, now: now, using: &services) }
         guard shards[index].open.commandCount > 0 || !shards[index].open.operations.isEmpty,
             !shards[index].raft.isTransferring
         else { return }

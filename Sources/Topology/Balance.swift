@@ -2,7 +2,7 @@ import Primitives
 
 /// Plans which copies of shards move to which nodes (docs/decisions/0051).
 ///
-/// A copy costs its bytes and those of an average shard. A node is as full as the cost of the copies that it has or is to
+/// A copy costs its bytes and those of an average shard of its width. A node is as full as the cost of the copies that it has or is to
 /// get, divided by its weight. Each move for a node's share lowers the sum of the squares of that, so such moves end.
 package struct Balance {
     /// Not more moves are planned ahead.
@@ -52,6 +52,7 @@ package struct Balance {
     private let facts: BalanceFacts
     private var nodes: [Node] = []
     private var shards: [Shard] = []
+    private var sets = ReplicaSets(zones: [], weights: [], size: 0, homes: [])
     private var plan = BalancePlan()
 
     /// - Complexity: O(replicas) for a balanced cluster; each move adds O(nodes × log(nodes) + replicas of a node).
@@ -65,7 +66,12 @@ package struct Balance {
                 balance.plan.splits = SplitPlan.starting(in: directory, facts)
                 balance.spreadOverZones()
                 balance.emptySpares()
-                balance.evenOut()
+                balance.regroup()
+                balance.evenOut(acrossSets: false)
+                if balance.isAtRest, !balance.sets.sets.isEmpty {
+                    balance.evenOut(acrossSets: true)
+                }
+                balance.explainEmptyNodes()
             }
         }
         balance.chooseStarts()
@@ -90,6 +96,8 @@ package struct Balance {
         }
         let total = facts.shards.values.reduce(0.0) { $0 + Double($1.byteCount) }
         let base = max(total / Double(max(1, facts.shards.count)), Double(facts.leastByteCount))
+        let widths = directory.shardWidths
+        let meanWidth = Double(widths.values.reduce(0, +)) / Double(max(1, widths.count))
         for record in directory.shards.values {
             let known = facts.shards[record.id]
             let holders = places(of: record.target)
@@ -98,13 +106,27 @@ package struct Balance {
                 barred: holders
                     + places(of: record.replicas + (known?.configuration.members ?? [])),
                 isMoving: record.isMoving)
-            shard.cost = base + Double(shard.byteCount)
+            shard.cost = base * Double(widths[record.id] ?? 1) / meanWidth + Double(shard.byteCount)
             for node in holders {
                 nodes[node].cost += shard.cost
                 nodes[node].shards.append(shards.count)
             }
             for node in places(of: record.coming) { takeRoom(shard.byteCount, of: node) }
             shards.append(shard)
+        }
+        sets = ReplicaSets(
+            zones: nodes.map(\.zone), weights: setWeights, size: directory.replicationFactor,
+            homes: shards.map(\.holders))
+    }
+
+    /// The weights of the nodes that may join a replica set, and 0 for the others. An empty node that can take nothing would block its set.
+    private var setWeights: [Int] {
+        let smallest = shards.map(\.byteCount).min() ?? 0
+        return nodes.indices.map { index in
+            let node = nodes[index]
+            let isUsable = !node.shards.isEmpty || node.canTake && node.roomByteCount >= smallest
+            return directory.level >= ApplyLevel.proximity && isUsable && !mustBeEmptied(index)
+                ? Int(node.weight) : 0
         }
     }
 
@@ -279,21 +301,55 @@ package struct Balance {
         }
     }
 
-    private mutating func evenOut() {
-        let sharing = nodes.indices.filter { nodes[$0].weight > 0 && !mustBeEmptied($0) }
+    private var sharingNodes: [Int] {
+        nodes.indices.filter { nodes[$0].weight > 0 && !mustBeEmptied($0) }
+    }
+
+    /// ``margin`` in units of fullness.
+    private var leastGap: Double {
+        let sharing = sharingNodes
         let weight = sharing.reduce(0) { $0 + nodes[$1].weight }
-        let least = Self.margin * sharing.reduce(0) { $0 + nodes[$1].cost } / max(1, weight)
+        return Self.margin * sharing.reduce(0) { $0 + nodes[$1].cost } / max(1, weight)
+    }
+
+    /// Moves shards into one replica set each, and from fuller sets to emptier ones.
+    private mutating func regroup() {
+        func allows(_ shard: Int, _ step: Regrouping.Step) -> Bool {
+            mayGive(shard, step.from) && nodes[step.to].isSharing && mayTake(shard, step.to)
+        }
+        let regrouping = Regrouping(
+            sets, shards: shards.map { Regrouping.Shard(holders: $0.holders, cost: $0.cost) },
+            zones: nodes.map(\.zone), weights: nodes.map { Int($0.weight) }, gap: leastGap,
+            allows: allows)
+        for (shard, steps) in regrouping.steps.enumerated() {
+            guard plan.moves.count < Self.moveLimit, steps.allSatisfy({ allows(shard, $0) }) else {
+                continue
+            }
+            for step in steps { move(shard, from: step.from, to: step.to, .share) }
+        }
+    }
+
+    private var isAtRest: Bool { facts.resting.isEmpty && !shards.contains(where: \.isMoving) }
+
+    /// With `acrossSets`, one replica of a shard may leave its set. That is the last resort, as for floating nodes in other zones.
+    private mutating func evenOut(acrossSets: Bool) {
+        let (sharing, least) = (sharingNodes, leastGap)
         while plan.moves.count < Self.moveLimit {
             let order = sharing.sorted { (nodes[$0].fullness(), $0) < (nodes[$1].fullness(), $1) }
             let takers = order.filter { nodes[$0].isSharing }
             var found: (shard: Int, from: Int, to: Int)?
             for node in order.reversed() where found == nil {
-                found = bestMove(from: node, to: takers, gap: least).map { ($0.shard, node, $0.to) }
+                found = bestMove(from: node, to: takers, gap: least, acrossSets: acrossSets).map {
+                    ($0.shard, node, $0.to)
+                }
             }
             guard let found else { break }
             move(found.shard, from: found.from, to: found.to, .share)
         }
-        for node in sharing where nodes[node].canTake && nodes[node].shards.isEmpty {
+    }
+
+    private mutating func explainEmptyNodes() {
+        for node in sharingNodes where nodes[node].canTake && nodes[node].shards.isEmpty {
             guard let smallest = shards.min(by: { $0.byteCount < $1.byteCount }),
                 smallest.byteCount > nodes[node].roomByteCount
             else { continue }
@@ -304,7 +360,9 @@ package struct Balance {
 
     /// The move of one of the node's copies that does most for the balance, of those that leave at least `gap` between the two
     /// nodes. `takers` begins with the emptiest.
-    private func bestMove(from node: Int, to takers: [Int], gap: Double) -> (shard: Int, to: Int)? {
+    private func bestMove(from node: Int, to takers: [Int], gap: Double, acrossSets: Bool) -> (
+        shard: Int, to: Int
+    )? {
         var best: (shard: Int, to: Int, gain: Double)?
         for shard in nodes[node].shards {
             let half = shards[shard].cost / 2
@@ -313,6 +371,8 @@ package struct Balance {
                 guard after - nodes[taker].fullness() >= gap else { break }
                 let difference = after - nodes[taker].fullness(with: half)
                 guard difference >= gap, mayTake(shard, taker),
+                    staysInSet(shard, from: node, to: taker)
+                        || acrossSets && sets.areTogether(shards[shard].holders),
                     neighbourCount(of: taker, in: shard, without: node)
                         <= neighbourCount(of: node, in: shard, without: node)
                 else { continue }
@@ -343,6 +403,10 @@ package struct Balance {
                 <= nodes[node].roomByteCount
     }
 
+    private func staysInSet(_ shard: Int, from leaving: Int?, to node: Int) -> Bool {
+        sets.allows(node, beside: shards[shard].holders.lazy.filter { $0 != leaving })
+    }
+
     /// How many copies of the shard lie in the zone of `node`, besides the one that leaves.
     private func neighbourCount(of node: Int, in shard: Int, without leaving: Int?) -> Int {
         shards[shard].holders.count { $0 != leaving && nodes[$0].zone == nodes[node].zone }
@@ -351,11 +415,12 @@ package struct Balance {
     /// The emptiest node that can take a copy, in a zone with as few of the shard's others as can be; a spare only if no other
     /// can.
     private func best(for shard: Int, without leaving: Int?, usesReserve: Bool = false) -> Int? {
-        func rank(_ node: Int) -> (Int, Int, Int, Double) {
+        func rank(_ node: Int) -> (Int, Int, Int, Int, Double) {
             (
                 nodes[node].weight == 0 ? 1 : 0,
                 neighbourCount(of: node, in: shard, without: leaving),
                 nodes[node].presence == .slow ? 1 : 0,
+                staysInSet(shard, from: leaving, to: node) ? 0 : 1,
                 nodes[node].fullness(with: shards[shard].cost / 2)
             )
         }

@@ -3,7 +3,7 @@ import Primitives
 /// Assigns the replicas of a new cluster to nodes, which are named by their indexes.
 ///
 /// The priorities are those of ``Balance``, so that it finds nothing to move afterwards: spares get only replicas that fit
-/// nowhere else, a shard's replicas lie in as many zones as possible, and nodes get shares by their weights.
+/// nowhere else, a shard's replicas lie in as many zones as possible and in one of the ``ReplicaSets``, and nodes get shares by their weights.
 struct InitialLayout {
     /// For each shard, the nodes that hold its replicas.
     private(set) var homes: [[Int]] = []
@@ -18,11 +18,34 @@ struct InitialLayout {
         zones = ZoneSpread.zoneIndexes(of: labels)
         loads = labels.map { _ in 0 }
         placeGreedily(shardCount: shardCount, replicaCount: replicaCount)
-        while evenOut() {}
+        // The sets follow the placement, so a round may change them.
+        for _ in 0..<Self.roundLimit {
+            let before = homes
+            let sets = ReplicaSets(zones: zones, weights: weights, size: replicaCount, homes: homes)
+            regroup(into: sets)
+            while evenOut(sets, acrossSets: false) {}
+            if homes == before { _ = evenOut(sets, acrossSets: true) }
+            if homes == before { break }
+        }
+    }
+
+    private static let roundLimit = 32
+
+    private mutating func regroup(into sets: ReplicaSets) {
+        let regrouping = Regrouping(
+            sets, shards: homes.map { Regrouping.Shard(holders: $0, cost: 1) }, zones: zones,
+            weights: weights, gap: 0, allows: { _, _ in true })
+        for (shard, steps) in regrouping.steps.enumerated() {
+            for (giver, taker) in steps {
+                homes[shard] = homes[shard].map { $0 == giver ? taker : $0 }
+                loads[giver] -= 1
+                loads[taker] += 1
+            }
+        }
     }
 
     /// Ties go to larger zones, which cannot catch up later because they get one replica of a shard. Further ties go to the
-    /// nodes that share the fewest shards, so that the work of a lost node falls to many.
+    /// nodes that share the fewest shards, which keeps clusters without replica sets even.
     private mutating func placeGreedily(shardCount: Int, replicaCount: Int) {
         let nodeCount = loads.count
         var shared = [[Int]](repeating: Array(repeating: 0, count: nodeCount), count: nodeCount)
@@ -56,7 +79,7 @@ struct InitialLayout {
     /// Moves replicas to emptier nodes where zones or weights have led the greedy pass astray.
     ///
     /// - Returns: Whether any moved. Each move lowers the sum of the squared loads, each divided by its node's weight.
-    private mutating func evenOut() -> Bool {
+    private mutating func evenOut(_ sets: ReplicaSets, acrossSets: Bool) -> Bool {
         var hasMoved = false
         for shard in homes.indices {
             for (place, giver) in homes[shard].enumerated() where weights[giver] > 0 {
@@ -65,6 +88,8 @@ struct InitialLayout {
                 let takers = loads.indices.filter { node in
                     weights[node] > 0 && fullness(node, with: 0.5) < fullness(giver, with: -0.5)
                         && !others.contains(node)
+                        && (sets.allows(node, beside: others)
+                            || acrossSets && sets.areTogether(homes[shard]))
                         && others.count { zones[$0] == zones[node] } <= neighbourCount
                 }
                 let best = takers.min { fullness($0, with: 0.5) < fullness($1, with: 0.5) }

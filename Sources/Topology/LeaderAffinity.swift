@@ -1,42 +1,42 @@
 package import Primitives
 
-/// Finds the node whose own clients make most round trips to a shard's numbered databases. Leading there saves them a network hop.
+/// Finds the node or zone (the `Origin`) whose own clients make most round trips to a shard's numbered databases. Leading there saves them a network hop.
 ///
-/// A node becomes a shard's preferred leader with two thirds of the round trips in two consecutive windows, and stays so while it has
+/// An origin becomes a shard's preferred leader with two thirds of the round trips in two consecutive windows, and stays so while it has
 /// half. So clients that are spread over the nodes, or alternate between them, move nothing.
-package struct LeaderAffinity: Sendable {
+package struct LeaderAffinity<Origin: Comparable & Sendable>: Sendable {
     private struct Demand {
         /// In the current window: round trips by node, and all requests that the leader has executed.
-        var roundTrips = SortedMap<NodeID, Int>()
+        var roundTrips = SortedMap<Origin, Int>()
         var requestCount = 0
         /// The node that dominated the last window.
-        var candidate: NodeID?
-        var preferred: NodeID?
+        var candidate: Origin?
+        var preferred: Origin?
         /// How many windows in a row have had too little traffic to judge.
         var quietCount = 0
     }
 
-    package static let windowMilliseconds = 15_000
+    package static var windowMilliseconds: Int { 15_000 }
     /// Round trips per second below which a move gains too little. Health checks and exporters stay under it.
-    private static let leastRate = 20
+    private static var leastRate: Int { 20 }
     /// With more requests per round trip, the shard's load comes from proxies, cluster clients or long pipelines.
-    private static let requestsPerRoundTrip = 50
+    private static var requestsPerRoundTrip: Int { 50 }
     /// A preference outlasts a pause of this many windows.
-    private static let quietLimit = 40
+    private static var quietLimit: Int { 40 }
 
     private var demands = SortedMap<GroupID, Demand>()
 
     package init() {}
 
-    package var preferredLeaders: SortedMap<GroupID, NodeID> {
-        var leaders = SortedMap<GroupID, NodeID>()
+    package var preferredLeaders: SortedMap<GroupID, Origin> {
+        var leaders = SortedMap<GroupID, Origin>()
         for (shard, demand) in demands { leaders[shard] = demand.preferred }
         return leaders
     }
 
-    package mutating func add(roundTripCount: Int, from node: NodeID, to shard: GroupID) {
+    package mutating func add(roundTripCount: Int, from origin: Origin, to shard: GroupID) {
         guard roundTripCount > 0 else { return }
-        demands[shard, default: Demand()].roundTrips[node, default: 0] += roundTripCount
+        demands[shard, default: Demand()].roundTrips[origin, default: 0] += roundTripCount
     }
 
     package mutating func add(requestCount: Int, of shard: GroupID) {

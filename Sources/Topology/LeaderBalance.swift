@@ -22,12 +22,17 @@ struct LeaderBalance {
 
     func fullness(_ node: Int) -> Double { Double(loads[node]) / weights[node] }
 
-    /// Gives a shard's leadership to `node`, and excludes it from later transfers.
-    mutating func pin(_ shard: Int, to node: Int) {
+    /// Gives a shard to the least busy of its homes, if its leader is none of them.
+    ///
+    /// - Returns: Whether it has moved.
+    mutating func relocateIfMisplaced(_ shard: Int) -> Bool {
+        guard !shards[shard].homes.contains(shards[shard].leader),
+            let node = shards[shard].homes.min(by: { fullness($0) < fullness($1) })
+        else { return false }
         loads[shards[shard].leader] -= shards[shard].cost
         loads[node] += shards[shard].cost
         shards[shard].leader = node
-        shards[shard].homes = []
+        return true
     }
 
     /// Applies the shortest chain of transfers that takes a leadership from a busy node, by way of others if need be, to one

@@ -40,7 +40,7 @@ package enum Placement {
 
     /// Leadership transfers that spread the leaders over the live nodes by their weights. None unless they bring two
     /// nodes closer, so that a balanced cluster stays as it is. A shard that is being copied keeps its leader.
-    /// First, shards go to their `preferred` leaders, and otherwise database 0 to the Sentinel master. They stay there.
+    /// First, shards go to the candidates of the `policy`, and database 0 to the Sentinel master if that is one.
     ///
     /// - Parameters:
     ///   - directory: Says which nodes have a replica of each shard.
@@ -48,58 +48,59 @@ package enum Placement {
     ///     not alive, is left alone.
     ///   - aliveNodes: Nodes that can take a leadership.
     ///   - loads: What it costs to lead each shard.
-    ///   - preferred: See ``LeaderAffinity``.
-    ///   - limit: The most transfers to return.
+    ///   - policy: Which nodes should lead.
+    ///   - limit: The most transfers to return; four times as many of shards whose leader is no candidate.
     /// - Returns: The transfers, those from the busiest nodes first.
     package static func leaderMoves(
         directory: DirectoryState, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
-        loads: ShardLoads = ShardLoads(), preferred: SortedMap<GroupID, NodeID> = SortedMap(),
-        limit: Int
+        loads: ShardLoads = ShardLoads(), policy: LeaderPolicy = LeaderPolicy(), limit: Int
     ) -> [LeaderMove] {
-        let nodes = directory.nodes.keys
+        let (nodes, widths) = (directory.nodes.keys, directory.shardWidths)
         let isAlive = nodes.map { aliveNodes.contains($0) }
+        let master = directory.sentinels.master.flatMap {
+            directory.nodes[$0]?.labels.weight == 0 ? nil : $0
+        }
         var ids: [GroupID] = []
+        var reasons: [LeaderPolicy.Reason] = []
         var shards: [LeaderBalance.Shard] = []
         for shard in directory.shards.values {
             guard let leader = leaders[shard.id],
                 let node = directory.nodes.index(of: leader), isAlive[node]
             else { continue }
-            let homes = shard.replicas.compactMap { directory.nodes.index(of: $0.node) }
+            let able = shard.replicas.map(\.node).filter {
+                !shard.isMoving && directory.nodes.index(of: $0).map { isAlive[$0] } == true
+            }
+            var (homes, reason) = policy.candidates(
+                for: shard, among: able, leader: leader, in: directory)
+            if shard.id == directory.databaseZeroShard, let master, homes.contains(master) {
+                homes = [master]
+            }
             ids.append(shard.id)
+            reasons.append(reason)
             shards.append(
                 LeaderBalance.Shard(
-                    leader: node, homes: shard.isMoving ? [] : homes.filter { isAlive[$0] },
+                    leader: node, homes: homes.compactMap { directory.nodes.index(of: $0) },
                     preferred: directory.nodes.index(of: shard.preferredLeader) ?? node,
-                    cost: loads.cost(of: shard.id)))
+                    cost: loads.cost(of: shard.id) * (widths[shard.id] ?? 1)))
         }
         let current = LeaderBalance(
             weights: directory.nodes.values.map(\.labels.weight), shards: shards)
         var planned = current
-        var wanted = Array(zip(preferred.keys, preferred.values))
-        if let shard = directory.databaseZeroShard, let master = directory.sentinels.master {
-            wanted.append((shard, master))
-        }
-        var pinned: [Int] = []
-        for (id, leader) in wanted where directory.nodes[leader]?.labels.weight != 0 {
-            guard let shard = ids.firstIndex(of: id), let node = directory.nodes.index(of: leader),
-                planned.shards[shard].homes.contains(node)
-            else { continue }
-            planned.pin(shard, to: node)
-            pinned.append(shard)
-        }
+        let isMisplaced = shards.indices.map { planned.relocateIfMisplaced($0) }
         for _ in 0..<max(limit, improvementLimit) {
             guard planned.improve() else { break }
         }
         let moving = shards.indices.filter { planned.shards[$0].leader != shards[$0].leader }
             .sorted { left, right in
-                if pinned.contains(left) != pinned.contains(right) { return pinned.contains(left) }
+                if isMisplaced[left] != isMisplaced[right] { return isMisplaced[left] }
                 return (current.fullness(shards[right].leader), left)
                     < (current.fullness(shards[left].leader), right)
             }
-        return moving.prefix(limit).map { shard in
+        let urgentCount = min(isMisplaced.count { $0 }, 4 * limit)
+        return moving.prefix(max(limit, urgentCount)).map { shard in
             LeaderMove(
                 shard: ids[shard], from: nodes[shards[shard].leader],
-                to: nodes[planned.shards[shard].leader])
+                to: nodes[planned.shards[shard].leader], reason: reasons[shard])
         }
     }
 
@@ -112,4 +113,5 @@ package struct LeaderMove: Equatable, Sendable {
     package var shard: GroupID
     package var from: NodeID
     package var to: NodeID
+    package var reason: LeaderPolicy.Reason
 }

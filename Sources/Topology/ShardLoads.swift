@@ -1,6 +1,6 @@
 package import Primitives
 
-/// What it costs to lead each shard, by its requests in the last period.
+/// What it costs to lead each shard, by its requests in the last period, per unit of its width (``DirectoryState/shardWidths``).
 ///
 /// Costs are small whole numbers, and one changes only when it is clearly wrong. So a load that is even, or small, or only
 /// jitters moves no leadership.
@@ -40,14 +40,17 @@ package struct ShardLoads: Sendable {
     }
 
     /// Works the costs out again, from what was added in this time.
-    package mutating func endPeriod(milliseconds: Int, shards: [GroupID]) {
+    package mutating func endPeriod(milliseconds: Int, widths: SortedMap<GroupID, Int>) {
+        let shards = widths.keys
+        let meanWidth = Double(widths.values.reduce(0, +)) / Double(max(1, shards.count))
         let rates = shards.map { Double(requestCounts[$0] ?? 0) * 1000 / Double(milliseconds) }
         totalRate = rates.reduce(0, +)
         let mean = totalRate / Double(max(1, shards.count))
         let base = max(mean, Self.leastRate)
         for (shard, rate) in zip(shards, rates) {
             lastRates[shard] = rate
-            let exact = Double(Self.usualCost) * (rate + base) / (mean + base)
+            let density = rate * meanWidth / Double(widths[shard] ?? 1)
+            let exact = Double(Self.usualCost) * (density + base) / (mean + base)
             guard abs(exact - Double(cost(of: shard))) >= Self.tolerance else { continue }
             costs[shard] = Int(exact.rounded())
         }

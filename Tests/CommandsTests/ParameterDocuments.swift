@@ -57,6 +57,7 @@ extension ParameterKind {
         case .eventClasses: "letters of `Ag$lshzxeKEtmdn`"
         case .percentiles: "numbers from 0 to 100"
         case .databaseRules: "DATABASE:POLICY or DATABASE:POLICY:QUOTA; repeatable"
+        case .stalenessRules: "pairs of a user and milliseconds"
         case .outputLimits: "a client class, two sizes and seconds; repeatable"
         }
     }

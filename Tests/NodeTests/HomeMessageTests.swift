@@ -92,6 +92,12 @@ import Topology
         #expect(try HomeMessage(decoding: encoded) == message)
     }
 
+    @Test("carry round trips") func distances() throws {
+        var roundTrips = SortedMap<NodeID, Int>()
+        roundTrips[NodeID(5)] = 70
+        try golden(message: .distances(roundTrips), bytes: "310100000005000000000000004600")
+    }
+
     @Test("tell the level of shards to nodes that know levels, and may end in more") func levels()
         throws
     {

@@ -373,7 +373,7 @@ final class HomeWorld {
         case .dropReplica(_, let replica): machines[index].dropped.append(replica)
         case .directory, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
-            .loopPorts, .changeDirectory, .usersAreCurrent, .formerPeers,
+            .loopPorts, .changeDirectory, .usersAreCurrent, .formerPeers, .proximity,
             .formerDirectory,
             .contradiction, .condition,
             .activity,

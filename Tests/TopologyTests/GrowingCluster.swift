@@ -100,6 +100,16 @@ struct GrowingCluster {
         }
     }
 
+    /// Of each node, in their order.
+    var hostedSlots: [Int] {
+        directory.nodes.keys.map { node in
+            directory.slotTable.ranges.filter {
+                directory.shards[$0.shard]?.replica(on: node) != nil
+            }
+            .reduce(0) { $0 + $1.slots.count }
+        }
+    }
+
     /// Of each shard, in how many zones it lies.
     var zoneCounts: [Int] {
         directory.shards.values.map {

@@ -116,7 +116,7 @@ import Topology
         _ loads: inout ShardLoads, _ directory: DirectoryState, rate: (GroupID) -> Int
     ) {
         for shard in directory.shards.keys { loads.add(requestCount: 600 * rate(shard), of: shard) }
-        loads.endPeriod(milliseconds: 600_000, shards: directory.shards.keys)
+        loads.endPeriod(milliseconds: 600_000, widths: directory.shardWidths)
     }
 
     @Test("three hot shards of one node end up on three")

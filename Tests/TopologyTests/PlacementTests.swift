@@ -15,15 +15,10 @@ import Topology
         }
     }
 
-    @Test("lets few shards share a pair of nodes") func scatter() {
-        let nodes = (1...6).map { NodeID(UInt64($0)) }
-        let plans = Placement.initialShards(on: nodes, shardCount: 20)
-        for (index, one) in nodes.enumerated() {
-            let together = nodes[(index + 1)...].map { other in
-                plans.count { $0.nodes.contains(one) && $0.nodes.contains(other) }
-            }
-            #expect(together.allSatisfy { (2...6).contains($0) }, "\(together)")
-        }
+    @Test("puts replicas on disjoint sets of nodes", arguments: [6, 9, 24]) func sets(count: Int) {
+        let plans = Placement.initialShards(
+            on: (1...count).map { NodeID(UInt64($0)) }, shardCount: 72)
+        #expect(Set(plans.map(\.nodes)).count == count / 3)
     }
 
     @Test("is the same for any order of the nodes") func order() {
@@ -59,7 +54,19 @@ import Topology
             if moveCount > 200 { break }
         }
         let loads = alive.map { node in leaders.values.count { $0 == node } }
-        #expect(spread(loads) <= 1, "\(loads)")
+        // A dead node's leaderships stay within its replica set.
+        let peers = directory.shards.values.filter { $0.replica(on: dead) != nil }.flatMap(
+            \.replicas
+        ).map(\.node)
+        let (inside, outside) = (
+            zip(alive, loads).filter { peers.contains($0.0) },
+            zip(alive, loads).filter { !peers.contains($0.0) }
+        )
+        if alive.count == count || count < 6 {
+            #expect(spread(loads) <= 1, "\(loads)")
+        } else if count % 3 == 0 {
+            #expect(spread(inside.map(\.1)) <= 1 && spread(outside.map(\.1)) <= 1, "\(loads)")
+        }
         #expect(moveCount <= directory.shards.count)
     }
 

@@ -93,7 +93,7 @@ import Topology
         #expect(cluster.directory.shards.count == shardCount)
         let widths = cluster.directory.slotTable.ranges.map(\.slots.count)
         #expect(try #require(widths.max()) <= 2 * #require(widths.min()))
-        #expect(cluster.copyCounts.allSatisfy { (8...10).contains($0) })
+        #expect(cluster.hostedSlots.allSatisfy { abs(Double($0 * nodeCount) / 49152 - 1) < 0.15 })
     }
 
     @Test(
@@ -149,7 +149,9 @@ import Topology
             var loads = ShardLoads()
             let shards = rates.indices.map { GroupID(UInt32($0 + 1)) }
             for (shard, rate) in zip(shards, rates) { loads.add(requestCount: rate, of: shard) }
-            loads.endPeriod(milliseconds: 1000, shards: shards)
+            var widths = SortedMap<GroupID, Int>()
+            for shard in shards { widths[shard] = 1 }
+            loads.endPeriod(milliseconds: 1000, widths: widths)
             return rates.indices.filter { loads.isHot(shards[$0], from: 50_000, nodeCount: 3) }
         }
         #expect(hotShards(Array(repeating: 60_000, count: 16)) == [])

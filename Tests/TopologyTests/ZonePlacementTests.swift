@@ -82,11 +82,8 @@ import Topology
         #expect(plans.allSatisfy { $0.nodes.count == 3 && $0.preferredLeader != NodeID(2) })
     }
 
-    @Test("is the placement of release 0.3.0 without zones") func unchanged() {
+    @Test("treats one zone like none") func oneZone() {
         let plans = Self.plans(Self.labels("-------"), shardCount: 8)
-        let text = plans.map { $0.nodes.map { String($0.rawValue) }.joined() }.joined(
-            separator: " ")
-        #expect(text == "123 456 347 157 267 136 245 124")
         #expect(plans == Self.plans(Self.labels("aaaaaaa"), shardCount: 8))
     }
 

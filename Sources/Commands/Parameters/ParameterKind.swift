@@ -21,6 +21,8 @@ package enum ParameterKind: Sendable {
     case outputLimits
     /// See ``EvictionRules``.
     case databaseRules
+    /// See ``StalenessRules``.
+    case stalenessRules
 
     /// The value that `text` stands for, in the form in which `CONFIG GET` shows it.
     ///
@@ -46,6 +48,7 @@ package enum ParameterKind: Sendable {
         case .eventClasses: return try EventClasses.canonical(text)
         case .percentiles: return try percentiles(text, name)
         case .databaseRules: return try databaseRules(text)
+        case .stalenessRules: return try StalenessRules(text).text
         case .outputLimits: return try outputLimits(text, present)
         }
     }

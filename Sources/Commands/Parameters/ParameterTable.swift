@@ -274,8 +274,22 @@ package enum ParameterTable {
     /// so a value of that name stays ignored.
     package static let minReplicasKey = "enforced-min-replicas"
 
+    package static let leaderZones = Parameter(
+        "cluster-leader-zones", .text, "", .works,
+        note:
+            "Zones, separated by spaces, whose nodes lead every shard that has a healthy replica there. Martlet only."
+    )
+
+    package static let staleUsers = Parameter(
+        "max-staleness-users", .stalenessRules, "", .works,
+        note:
+            "Users whose connections allow stale reads, as after `CLIENT MAX-STALENESS`. Martlet only."
+    )
+
     private static let others = [
         redisVersion,
+        staleUsers,
+        leaderZones,
         Parameter(
             "hold-level", .yesNo, "no", .works,
             note:

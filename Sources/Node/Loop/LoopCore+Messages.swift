@@ -505,6 +505,9 @@ extension LoopCore {
                 }
             }
         case .absentNodes(let nodes): services.cluster.absentNodes = nodes
+        case .proximity(let proximity):
+            services.cluster.proximity = proximity
+            replicas.deferElections(in: proximity.deferringGroups)
         case .loopPorts(let ports, let node):
             services.cluster.loopPorts[node] = ports.isEmpty ? nil : ports
         case .cluster(let id): services.cluster.learn(id)

@@ -73,7 +73,7 @@ struct ConfigCommand {
     private func change(_ request: borrowing Request, _ access: AccessControl) throws(CommandError)
         -> ServerAction?
     {
-        let values = try checkedValues(request)
+        let values = try checkedValues(request, users: access.users)
         if values.isEmpty { return nil }
         if values.contains(where: { $0.name == "requirepass" }) {
             guard request.count == 4 else { throw .config("requirepass", "it must be set alone") }
@@ -97,7 +97,7 @@ struct ConfigCommand {
     }
 
     /// The values that a `CONFIG SET` asks for, without those of parameters that can't change.
-    private func checkedValues(_ request: borrowing Request) throws(CommandError)
+    private func checkedValues(_ request: borrowing Request, users: UserTable) throws(CommandError)
         -> [ParameterValue]
     {
         guard request.count % 2 == 0 else { throw .syntax }
@@ -135,7 +135,10 @@ struct ConfigCommand {
             }
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
-            if value != present { try checkEffect(parameter, value) }
+            if value != present {
+                try checkEffect(parameter, value)
+                try checkNames(parameter, value, present: present, users: users)
+            }
             if parameter.effect == .settled {
                 guard value == present else {
                     throw .config(
@@ -156,6 +159,39 @@ struct ConfigCommand {
         guard case .unsupported(let alternative) = parameter.effect, value != parameter.standard
         else { return }
         throw .config(parameter.name, "can't set it, because it has no effect; use \(alternative)")
+    }
+
+    /// Refuses a new zone or user that doesn't exist, because a typo would silently have no effect.
+    private func checkNames(
+        _ parameter: Parameter, _ value: String, present: String, users: UserTable
+    ) throws(CommandError) {
+        let isOfZones = parameter.name == ParameterTable.leaderZones.name
+        guard isOfZones || parameter.name == ParameterTable.staleUsers.name, !value.isEmpty else {
+            return
+        }
+        let level = ApplyLevel.proximity
+        guard
+            cluster.directory.level >= level || cluster.allKnow(level) && cluster.mayRise(to: level)
+        else {
+            throw .config(parameter.name, cluster.levelText(level, for: parameter.name))
+        }
+        if isOfZones {
+            let known =
+                cluster.directory.nodes.values.map(\.labels.zone) + cluster.directory.leaderZones
+            guard
+                let zone = value.split(separator: " ").first(where: { !known.contains(String($0)) })
+            else { return }
+            throw .config(
+                parameter.name,
+                "no node is in zone '\(zone)'; see node.zone and martlet cluster status")
+        }
+        let (old, new) = (try? StalenessRules(present), try? StalenessRules(value))
+        if let user = new?.bounds.keys.first(where: {
+            users.entries[$0] == nil && old?.bounds[$0] == nil
+        }) {
+            throw .config(
+                parameter.name, "no such user '\(user)'; create it with ACL SETUSER first")
+        }
     }
 
     /// The name under which the metadata keeps a value. Refuses a `min-replicas-to-write` that an older leader would ignore.

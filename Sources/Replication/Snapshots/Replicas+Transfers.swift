@@ -62,6 +62,7 @@ extension Replicas {
         snapshots.receiver.dropStale(now: now.boot, into: &snapshotEffects)
         snapshots.sender.tick(
             byteCountPerSecond: services.settings.limits.snapshotTransferByteCount, paced: paced,
+            roundTrips: services.cluster.proximity.roundTrips,
             now: now.boot, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
         dropStaleCopies(now: now, using: &services)

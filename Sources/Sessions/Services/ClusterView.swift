@@ -25,6 +25,7 @@ package struct ClusterView: Sendable {
     package var standing = Standing.serves
     /// Those that don't answer.
     package var absentNodes: [NodeID] = []
+    package var proximity = Proximity()
     /// On a proxy: those that answer it, but are cut off from their peers.
     package var isolatedNodes: [NodeID] = []
     /// Of the nodes whose loops are known to have ports of their own.

@@ -220,7 +220,8 @@ extension World {
         case .replicaDropped(let group, let replica): checkDrop(of: replica, group, on: life.node)
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory, .goOn, .raftDatagram,
             .changeDirectoryMembers, .transferLeadership,
-            .leaderHints, .absentNodes, .loopPorts, .cluster, .standing, .continueApplying,
+            .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
+            .continueApplying,
             .continueInBackground,
             .changeDirectory, .usersAreCurrent, .isolation, .parametersChanged, .parametersRefused,
             .formerPeers,

@@ -33,11 +33,12 @@ enum PlacementCheck {
         }
     }
 
-    /// What must hold once nothing moves any more, where shards are about equally large.
+    /// What must hold once nothing moves any more, where shards hold little data. A shard counts by its width.
     ///
     /// - Returns: A move that is still to be made.
     static func imbalance(of directory: DirectoryState) -> String? {
-        let counts = copyCounts(of: directory)
+        let widths = directory.shardWidths
+        let counts = copyCounts(of: directory) { widths[$0] ?? 1 }
         let takers = directory.nodes.values.filter { $0.labels.weight > 0 }
         for shard in directory.shards.values {
             if shard.replicas.count < min(directory.replicationFactor, directory.nodes.count),
@@ -57,8 +58,9 @@ enum PlacementCheck {
                     if neighbours(taker) < neighbours(giver) {
                         return "for their zones, the copy \(pair)"
                     }
-                    let given = Double(counts[giver.id] ?? 0) - 1
-                    let taken = Double(counts[taker.id] ?? 0) + 1
+                    let width = Double(widths[shard.id] ?? 1)
+                    let given = Double(counts[giver.id] ?? 0) - width
+                    let taken = Double(counts[taker.id] ?? 0) + width
                     if neighbours(taker) == neighbours(giver),
                         given / Double(giver.labels.weight) > taken / Double(taker.labels.weight)
                     {
@@ -82,11 +84,13 @@ enum PlacementCheck {
         return candidateCount(perZone: 2) < 5 && candidateCount(perZone: 1) >= 3 ? 3 : 5
     }
 
-    static func copyCounts(of directory: DirectoryState) -> SortedMap<NodeID, Int> {
+    static func copyCounts(of directory: DirectoryState, weight: (GroupID) -> Int = { _ in 1 })
+        -> SortedMap<NodeID, Int>
+    {
         var counts = SortedMap<NodeID, Int>()
         for node in directory.nodes.keys { counts[node] = 0 }
         for shard in directory.shards.values {
-            for member in shard.replicas { counts[member.node, default: 0] += 1 }
+            for member in shard.replicas { counts[member.node, default: 0] += weight(shard.id) }
         }
         return counts
     }
