@@ -125,7 +125,9 @@ package enum Restorer {
         let isLate = { (name: String) in
             name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
         }
-        refused += try setParameters(checked.header.parameters, caller) { !isLate($0) }
+        refused += try setParameters(checked.header.parameters, caller) {
+            !isLate($0) && $0 != ParameterTable.staleUsers.name
+        }
         try suspendEviction(by: checked.header.parameters, caller)
         let before = try caller.evictedKeyCounts()
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
@@ -190,6 +192,7 @@ package enum Restorer {
         let users = try UserRestorer.run(
             checked.header.parameters, caller, as: access.server.user,
             options.replacesUsers ? .all : hadKeys ? .none : .missing)
+        refused += try setStalenessRules(among: checked.header.parameters, caller)
         return Outcome(
             summary: checked, refusedParameters: refused, users: users,
             evictedKeyCount: evicted,
@@ -302,6 +305,29 @@ package enum Restorer {
                 slot: SlotID(0))
             if case .error(let error) = reply { refused.append("\(name): \(error)") }
         }
+        return refused
+    }
+
+    /// Adds the users of `max-staleness-users` one by one, so that a missing one doesn't cost the others their bounds.
+    private static func setStalenessRules(among parameters: [String], _ caller: ClusterCaller)
+        throws(BackupFailure) -> [String]
+    {
+        let name = ParameterTable.staleUsers.name
+        guard
+            let position = stride(from: 0, to: parameters.count - 1, by: 2).first(where: {
+                parameters[$0] == name
+            })
+        else { return [] }
+        var (accepted, refused) = ([String](), [String]())
+        for (user, bound) in ((try? StalenessRules(parameters[position + 1])) ?? StalenessRules())
+            .bounds
+        {
+            let rules = accepted + ["\(user) \(bound)"]
+            let errors = try setParameters([name, rules.joined(separator: " ")], caller) { _ in true
+            }
+            if errors.isEmpty { accepted = rules } else { refused += errors }
+        }
+        if accepted.isEmpty { refused += try setParameters([name, ""], caller) { _ in true } }
         return refused
     }
 

@@ -10,6 +10,8 @@ package struct LoopSettings: Sendable {
     /// Whether the shell moves connections to the loop that holds their data.
     package var hasLoopAffinity: Bool
     package var nodeID: NodeID
+    /// `node.zone`; empty without one.
+    package var zone: String
     package var durability: Durability
     package var raft: RaftSettings
     package var journal: JournalSettings
@@ -102,6 +104,7 @@ package struct LoopSettings: Sendable {
         self.nodeID = nodeID
         self.loopCount = loopCount
         hasLoopAffinity = node.hasLoopAffinity && loopCount > 1
+        zone = node.labels.zone
         durability = node.durability
         raft = RaftSettings(node)
         // Segments consist of 8-byte words.

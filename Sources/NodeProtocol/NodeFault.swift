@@ -182,4 +182,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case scriptInfoCountsHeap
     /// A script's trial run acknowledges a write instead of giving up.
     case scriptTakenForRead
+    /// A follower counts as fresh as soon as it has asked its leader.
+    case freshnessUnanswered
+    /// A follower counts as fresh before it has applied the read index.
+    case freshnessUnapplied
+    /// A stale read may predate its connection's own write.
+    case staleReadMissesOwnWrite
 }

@@ -304,6 +304,19 @@ extension Replicas {
             && !isPartlyApplied(index) && !isSplitting(index)
     }
 
+    /// Asks a follower's leader for a read index.
+    package func requestReadIndex(
+        _ number: UInt64, of index: ShardIndex, from leader: Member,
+        using services: inout LoopServices
+    ) {
+        services.statistics.readIndexRequests += 1
+        services.outbox.send(
+            RaftMessage(
+                group: shards[index].group,
+                from: Member(replica: shards[index].replica, node: services.settings.nodeID),
+                to: leader, term: shards[index].raft.term, body: .readIndexRequest(number: number)))
+    }
+
     /// See ``RaftGroup/requestRead(now:into:)``.
     package mutating func confirmLeadership(
         of index: ShardIndex, now: Moment, using services: inout LoopServices

@@ -10,7 +10,7 @@ extension Setting {
         return ["proxy", "tls", "limits", "log"].contains(section)
             || [
                 "node.name", "cluster.seeds", "listen.plain", "listen.metrics", "security.password",
-                "security.insecure", "listen.unix", "listen.unix-mode",
+                "security.insecure", "listen.unix", "listen.unix-mode", "node.zone",
             ].contains(key)
     }
 }

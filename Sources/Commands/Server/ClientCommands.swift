@@ -1,3 +1,5 @@
+import Primitives
+
 /// `CLIENT`: the connections of a node.
 enum ClientCommands {
     static let client = Command.container(
@@ -115,6 +117,12 @@ enum ClientCommands {
                 since: "7.2.0", group: .connection, complexity: "O(1)",
                 flags: [.noScript, .loading, .stale],
                 differs: "The connection's writes still update access statistics on followers.",
+                does: .server(.brief), body: .session(.client)),
+            Command(
+                "CLIENT MAX-STALENESS milliseconds:integer",
+                "Lets a nearby replica answer the connection's reads from a state that is at most this old.",
+                since: "0.4.0", group: .connection, complexity: "O(1)",
+                flags: [.noScript, .loading, .stale], level: ApplyLevel.proximity,
                 does: .server(.brief), body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",

@@ -172,6 +172,10 @@ extension LoopCore {
         services.statistics.clientMigrations += 1
         let index = open(client.origin, now: now)
         client.restore(into: &services.connections[index])
+        services.connections[index].noteUnfinishedWrites()
+        if services.connections[index].client?.stalenessMilliseconds != nil {
+            services.connections.mayReadStale = true
+        }
         forwarding.noteEarlierWrites(to: client.writtenGroups, by: index)
         services.connections.suspend(index, until: .migration, now: now)
         // Its user may have been changed or deleted meanwhile.
@@ -403,6 +407,9 @@ extension LoopCore {
     ///   - send: Gets the bytes; says how many of them the socket took.
     package mutating func sendOutput(of id: ConnectionID, _ send: (Span<UInt8>) -> Int) {
         guard let index = services.connections.session(id) else { return }
+        if services.connections.mayReadStale {
+            services.connections[index].noteEndOfWrites(now: services.executor.present.boot)
+        }
         let limit = services.connections.replyLimits.hardByteCount
         if limit < .max, services.connections[index].unsentByteCount > limit,
             closeSlowReader(index, over: limit)

@@ -176,7 +176,13 @@ extension LoopCore {
                     key, attempt: 0, of: origin, now: now, using: &services)
                 // That keeps the channel from being closed as idle.
                 incoming.take(0, in: session, now: now)
-                followerReads.add(batch, of: session, now: now, replicas, &services)
+                if let staleness = batch.staleness {
+                    staleReads.serve(
+                        batch, staleness, of: session, now: now, &followerReads, replicas, &services
+                    )
+                } else {
+                    followerReads.add(batch, of: session, now: now, replicas, &services)
+                }
             case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
                 .receipt,
                 .position:

@@ -5,6 +5,7 @@ import ScatterGather
 import Sessions
 import ShardState
 package import Telemetry
+import Topology
 
 /// Passes changes of parameters, users and TLS on to the components and clients that they affect.
 extension LoopCore {
@@ -42,8 +43,28 @@ extension LoopCore {
         services.cluster.learnNodeNumber()
         updateWriteGate()
         administration.parameters = parameters.apply(now: now, &replicas, &subscribers, &services)
+        staleReads.rules =
+            (try? StalenessRules(parameters.value(of: ParameterTable.staleUsers)))
+            ?? StalenessRules()
+        if !staleReads.rules.bounds.isEmpty { services.connections.mayReadStale = true }
         noteClientLimit()
+        if services.settings.proxyListener != nil { checkOwnZone() }
         changes.answerApplied(&services)
+    }
+
+    /// Warns when a proxy's zone has no node, which is most likely a typo.
+    private mutating func checkOwnZone() {
+        let (zone, directory) = (services.settings.zone, services.cluster.directory)
+        let isEmpty =
+            !zone.isEmpty && directory.isFormed
+            && !directory.nodes.values.contains { $0.labels.zone == zone }
+        guard !Swift.exchange(&administration.isOwnZoneEmpty, with: isEmpty), isEmpty else {
+            return
+        }
+        services.outbox.log(
+            .warning,
+            "no node is in this proxy's zone '\(zone)' (node.zone), so it prefers no replica and serves no stale reads"
+        )
     }
 
     package mutating func noteDeclaredUsers() { access.hasDeclaredUsers = true }

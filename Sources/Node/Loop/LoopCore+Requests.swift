@@ -181,7 +181,58 @@ extension LoopCore {
     /// Does what the requests in `bytes` ask for, up to one that has to wait.
     ///
     /// - Returns: How many bytes were used.
+    @inline(always)
     private mutating func useRequests(
+        in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
+    ) -> Int {
+        services.connections.mayReadStale && services.connections[index].hasSocket
+            ? useAllowingStaleness(bytes, of: index, after: arrival, now: now)
+            : executeRequests(in: bytes, of: index, after: arrival, now: now)
+    }
+
+    /// Serves the leading reads as ``StaleReads`` allows, and notes whether the rest may have written.
+    @inline(never)
+    private mutating func useAllowingStaleness(
+        _ bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
+    ) -> Int {
+        let bound = staleReads.bound(of: index, services)
+        var used = 0
+        while bound > 0, !followerReads.isServing, FollowerReads.mayWait(index, services) {
+            let rest = bytes.extracting(droppingFirst: used)
+            guard let run = StaleReads.run(startingAt: rest, of: index, services) else { break }
+            let staleness = StaleReads.staleness(of: index, bound: bound, now: now.boot, &services)
+            guard let shard = followerReads.follower(of: run.slot, replicas) else {
+                guard case .current = access.knowledge,
+                    delegation.delegate(
+                        rest, at: run.slot, allowing: staleness, of: index, now: now, replicas,
+                        subscribers, &services)
+                else { break }
+                return used
+            }
+            guard staleReads.isFresh(shard, for: staleness, now: now.boot, replicas, services)
+            else { break }
+            let before = services.statistics.followerReads
+            followerReads.admit(index, to: shard, now: now, replicas, services)
+            let count = executeRequests(
+                in: rest.extracting(first: run.byteCount), of: index,
+                after: used == 0 ? arrival : nil, now: now)
+            followerReads.revoke()
+            services.statistics.staleReads += services.statistics.followerReads - before
+            used += count
+            guard used < bytes.count, services.connections[index].takesRequests,
+                services.connections[index].waitReason == nil
+            else { return used }
+            if count < run.byteCount { break }
+        }
+        let rest = bytes.extracting(droppingFirst: used)
+        let count = executeRequests(in: rest, of: index, after: used == 0 ? arrival : nil, now: now)
+        if bound == 0 || !StaleReads.areHarmless(rest.extracting(first: count), services) {
+            services.connections[index].noteUnfinishedWrites()
+        }
+        return used + count
+    }
+
+    private mutating func executeRequests(
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
         if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }

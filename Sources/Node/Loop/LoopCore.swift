@@ -25,6 +25,7 @@ package struct LoopCore: ~Copyable {
     var incoming = IncomingChannels()
     var settler = Settler()
     var followerReads = FollowerReads()
+    var staleReads = StaleReads()
     var delegation = ReadDelegation()
     private var readIndexResponder = ReadIndexResponder()
     var failoverRouting = FailoverRouting()
@@ -201,6 +202,7 @@ package struct LoopCore: ~Copyable {
             for index in finished { drop(index, now: now) }
         }
         if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }
+        if !staleReads.isIdle { staleReads.sendProbes(now: now.boot, replicas, &services) }
         if delegation.pool.hasUnsent { delegation.pool.send(now: now, &services) }
         migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
@@ -216,7 +218,9 @@ package struct LoopCore: ~Copyable {
         for message in replicas.readIndexMessages {
             if case .readIndexRequest(let number) = message.body {
                 readIndexResponder.receive(message, number: number)
-            } else if case .readIndexResponse(let number, let readIndex) = message.body {
+            } else if case .readIndexResponse(let number, let readIndex) = message.body,
+                !staleReads.receive(readIndex, number: number, of: message.group, replicas)
+            {
                 followerReads.receive(
                     readIndex, number: number, of: message.group, now: now, &replicas)
             }

@@ -68,6 +68,7 @@ enum ClientCommand {
             let touchesKeys = try !isOn(request.text(2))
             services.connections[index].touchesKeys = touchesKeys
             services.connections.writer.ok()
+        case "MAX-STALENESS": try allowStaleness(request, index, &services)
         case "GETREDIR":
             services.connections.writer.integer(ClientList.redirection(of: index, subscribers))
         case "TRACKINGINFO":
@@ -75,6 +76,22 @@ enum ClientCommand {
         case "CACHING": try turnCaching(request.text(2), of: index, &subscribers, &services)
         default: throw UnknownCommand.subcommandError(for: request, container: "client")
         }
+    }
+
+    private static func allowStaleness(
+        _ request: borrowing Request, _ index: SessionIndex, _ services: inout LoopServices
+    ) throws(CommandError) {
+        let limit = StalenessRules.millisecondLimit
+        guard let bound = request.integer(2).map({ Int($0) }), 0...limit ~= bound else {
+            throw CommandError("ERR the bound must be 0 to \(limit) milliseconds")
+        }
+        guard services.connections[index].isStandaloneClient else {
+            throw CommandError(
+                "ERR stale reads are served on the standalone port (listen.plain, usually 6379)")
+        }
+        services.connections[index].changeClient { $0.stalenessMilliseconds = bound }
+        services.connections.mayReadStale = true
+        services.connections.writer.ok()
     }
 
     private static func isOn(_ word: String) throws(CommandError) -> Bool {

@@ -46,7 +46,8 @@ enum ConnectionCommands {
         services.connections[index].version = version
         if let name { services.connections[index].changeClient { $0.name = name } }
         services.connections.writer.version = version
-        services.connections.writer.map(7)
+        let zone = services.settings.zone
+        services.connections.writer.map(zone.isEmpty ? 7 : 8)
         services.connections.writer.pair("server", "redis")
         services.connections.writer.pair("version", services.redisVersion)
         services.connections.writer.pair("proto", version.rawValue)
@@ -57,6 +58,7 @@ enum ConnectionCommands {
         services.connections.writer.pair("role", role.nameInHello)
         services.connections.writer.bulk("modules")
         services.connections.writer.array(0)
+        if !zone.isEmpty { services.connections.writer.pair("availability_zone", zone) }
     }
 
     static func reset(

@@ -66,6 +66,7 @@ struct InfoReply {
         section.add("server_time_usec", now.wallMilliseconds * 1000)
         section.add("uptime_in_seconds", uptime)
         section.add("uptime_in_days", uptime / 86400)
+        section.add("availability_zone", settings.zone)
         section.add("martlet_loops", settings.loopCount)
         return section
     }
@@ -213,6 +214,7 @@ struct InfoReply {
         section.add("martlet_redirections", statistics.redirections)
         section.add("martlet_follower_reads", statistics.followerReads)
         section.add("martlet_read_index_requests", statistics.readIndexRequests)
+        section.add("martlet_stale_reads", statistics.staleReads)
         section.add("martlet_delegated_reads", statistics.delegatedReads)
         section.add("martlet_pooled_reads", statistics.pooledReads)
         section.add("martlet_forwards", statistics.forwards)

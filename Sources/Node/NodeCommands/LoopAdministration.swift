@@ -17,6 +17,7 @@ struct LoopAdministration: Sendable {
     var rdbSaves: RDBSaves
     var lastSaveWarningAt: Instant?
     var lastBrowserWarningAt: Instant?
+    var isOwnZoneEmpty = false
     /// See ``LoopCore/noteClientLimit()``.
     var clientLimit = 0
 }

@@ -75,7 +75,7 @@ struct FollowerReads: ~Copyable {
     }
 
     @inline(always)
-    private func follower(of slot: SlotID, _ replicas: borrowing Replicas) -> ShardIndex? {
+    func follower(of slot: SlotID, _ replicas: borrowing Replicas) -> ShardIndex? {
         guard let shard = replicas.shard(of: slot),
             !replicas.shards[shard].isLeader, grant == nil,
             replicas.shards[shard].level >= ApplyLevel.followerReads
@@ -247,14 +247,7 @@ struct FollowerReads: ~Copyable {
                 let number = followers[shard].queue.takeRequest(now: now.boot)
             else { continue }
             followers[shard].term = replicas.shards[shard].raft.term
-            services.statistics.readIndexRequests += 1
-            services.outbox.send(
-                RaftMessage(
-                    group: replicas.shards[shard].group,
-                    from: Member(
-                        replica: replicas.shards[shard].replica, node: services.settings.nodeID),
-                    to: leader, term: followers[shard].term, body: .readIndexRequest(number: number)
-                ))
+            replicas.requestReadIndex(number, of: shard, from: leader, using: &services)
         }
         for position in active.indices.reversed() where followers[active[position]].queue.isIdle {
             active.remove(at: position)
@@ -326,6 +319,21 @@ struct FollowerReads: ~Copyable {
         guard let clock else { return batch.refuse(for: index, &services) }
         batch.serve(for: index, on: shard, clock: clock, &accesses, replicas, &services)
     }
+
+    /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``revoke()``.
+    mutating func admit(
+        _ index: SessionIndex, to shard: ShardIndex, now: Moment, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) {
+        // With the present time, a key is not served after its deadline.
+        grant = (index, shard, replicas.shards[shard].stamp(now: now))
+        isGrantOutdated =
+            services.cluster.hasHadRules
+            && replicas.shards[shard].ownedMachine.spreadRules.version
+                < services.cluster.spreadRules.version
+    }
+
+    mutating func revoke() { grant = nil }
 
     /// A request in database 0 goes to `shard`. Another shard's reply may be newer than the read index.
     mutating func noteRequest(to shard: ShardIndex?) {

@@ -58,8 +58,12 @@ extension ReadBatch {
         services.connections.writer.buffer = replies
     }
 
-    func refuse(for index: SessionIndex, _ services: inout LoopServices) {
-        send(Reply(number: number).encode(Span()), to: index, &services)
+    /// With `isAvailable`, the sender keeps delegating to this follower.
+    func refuse(for index: SessionIndex, isAvailable: Bool = false, _ services: inout LoopServices)
+    {
+        var reply = Reply(number: number)
+        reply.hadReadIndex = isAvailable
+        send(reply.encode(Span()), to: index, &services)
     }
 
     private func send(_ reply: [UInt8], to index: SessionIndex, _ services: inout LoopServices) {

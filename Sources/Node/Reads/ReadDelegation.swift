@@ -16,6 +16,8 @@ struct ReadDelegation: ~Copyable {
     struct Follower {
         let group: GroupID
         let node: NodeID
+        /// Stale reads don't wait for a distant leader, so they may work where others time out.
+        let isForStaleReads: Bool
         /// Until a probe succeeds, no client waits for it.
         var isOpen = false
         var nextProbeAt = Instant.zero
@@ -25,6 +27,7 @@ struct ReadDelegation: ~Copyable {
     struct Batch {
         let group: GroupID
         let node: NodeID
+        let isStale: Bool
         let sentAt: Instant
         /// `nil` for a probe.
         let input: DelegatedInput?
@@ -102,6 +105,49 @@ struct ReadDelegation: ~Copyable {
             FollowerReads.slot(ofFirstRead: input, of: index, services)?.slot == slot,
             !Self.skips(index, &services)
         else { return false }
+        return send(input, at: slot, to: follower, nil, of: index, now: now, replicas, &services)
+    }
+
+    /// The same at any load for a client that allows staleness, if this zone has a follower and not the leader.
+    @inline(never)
+    mutating func delegate(
+        _ input: Span<UInt8>, at slot: SlotID, allowing staleness: ReadBatch.Staleness,
+        of index: SessionIndex, now: Moment,
+        _ replicas: borrowing Replicas, _ subscribers: borrowing Subscribers,
+        _ services: inout LoopServices
+    ) -> Bool {
+        guard slot == services.connections[index].database.slot,
+            Self.mayDelegate(index, subscribers, services),
+            let group = services.cluster.directory.shard(of: slot),
+            !services.cluster.isReplicatedHere(group),
+            let leader = services.cluster.leaders[group]?.lastLeader,
+            case let nearby = Self.replicasInOwnZone(of: group, services), !nearby.contains(leader),
+            let node = nearby.first(where: { services.outbox.bulkLinks[$0] != nil }),
+            case let follower = position(of: group, on: node, isForStaleReads: true),
+            followers[follower].isOpen || now.boot >= followers[follower].nextProbeAt,
+            !Self.skips(index, &services)
+        else { return false }
+        return send(
+            input, at: slot, to: follower, staleness, of: index, now: now, replicas, &services)
+    }
+
+    private static func replicasInOwnZone(of group: GroupID, _ services: borrowing LoopServices)
+        -> [NodeID]
+    {
+        let (zone, nodes) = (services.settings.zone, services.cluster.directory.nodes)
+        guard !zone.isEmpty, let members = services.cluster.directory.shards[group]?.replicas else {
+            return []
+        }
+        return members.map(\.node).filter { nodes[$0]?.labels.zone == zone }
+    }
+
+    /// Sends the reads, or a probe if the follower is closed.
+    private mutating func send(
+        _ input: Span<UInt8>, at slot: SlotID, to follower: Int, _ staleness: ReadBatch.Staleness?,
+        of index: SessionIndex,
+        now: Moment, _ replicas: borrowing Replicas, _ services: inout LoopServices
+    ) -> Bool {
+        let group = followers[follower].group
         guard let reads = Self.reads(in: input, at: slot, of: index, replicas, &services) else {
             services.connections[index].skippedFollowerReadCount = FollowerReads.skipCount
             return false
@@ -109,13 +155,14 @@ struct ReadDelegation: ~Copyable {
         let (node, isOpen) = (followers[follower].node, followers[follower].isOpen)
         let requests = input.extracting(first: isOpen ? reads.byteCount : 0)
         let batch = ReadBatch.encode(
-            requests, number: firstNumber + UInt64(batches.count), of: services.connections[index])
+            requests, number: firstNumber + UInt64(batches.count), staleness: staleness,
+            of: services.connections[index])
         services.outbox.send(
             batch: batch,
             of: ChannelKey(connection: services.connections.id(of: index), group: group), to: node)
         batches.append(
             Batch(
-                group: group, node: node, sentAt: now.boot,
+                group: group, node: node, isStale: staleness != nil, sentAt: now.boot,
                 input: isOpen
                     ? DelegatedInput(
                         suspending: index, before: input, lastRow: reads.lastRow, &services) : nil,
@@ -165,10 +212,15 @@ struct ReadDelegation: ~Copyable {
     private mutating func follower(
         of group: GroupID, turn: UInt64, _ services: borrowing LoopServices
     ) -> Int? {
-        guard let members = services.cluster.directory.shards[group]?.replicas, !members.isEmpty,
+        guard var members = services.cluster.directory.shards[group]?.replicas, !members.isEmpty,
             !members.contains(where: { [own = services.settings.nodeID] in $0.node == own }),
             let leader = services.cluster.leaders[group]?.leader
         else { return nil }
+        if services.settings.proxyListener != nil,
+            case let nearby = Self.replicasInOwnZone(of: group, services), !nearby.isEmpty
+        {
+            members.removeAll { !nearby.contains($0.node) }
+        }
         if rotation.turn != turn {
             rotation = (turn, rotation.count + 1)
             // The leader also answers read indexes and counts the followers' accesses, so it sits out every third lap.
@@ -177,10 +229,16 @@ struct ReadDelegation: ~Copyable {
         }
         let node = members[rotation.count % members.count].node
         guard node != leader, services.outbox.bulkLinks[node] != nil else { return nil }
-        if let known = followers.firstIndex(where: { $0.group == group && $0.node == node }) {
-            return known
+        return position(of: group, on: node, isForStaleReads: false)
+    }
+
+    private mutating func position(of group: GroupID, on node: NodeID, isForStaleReads: Bool) -> Int
+    {
+        let known = followers.firstIndex {
+            $0.group == group && $0.node == node && $0.isForStaleReads == isForStaleReads
         }
-        followers.append(Follower(group: group, node: node))
+        if let known { return known }
+        followers.append(Follower(group: group, node: node, isForStaleReads: isForStaleReads))
         return followers.count - 1
     }
 
@@ -252,9 +310,10 @@ struct ReadDelegation: ~Copyable {
             reply.count, byteCount: reply.requestByteCount,
             with: frame.span.extracting(reader.offset..<range.upperBound), &services)
         services.statistics.delegatedReads += reply.count
+        let skipCount = batch.isStale ? 1 : FollowerReads.skipCount
         input.resume(
-            skipCount: reply.requestByteCount < batch.byteCount ? FollowerReads.skipCount : 0,
-            now: now, &services)
+            skipCount: reply.requestByteCount < batch.byteCount ? skipCount : 0, now: now, &services
+        )
     }
 
     private mutating func giveUp(
@@ -277,7 +336,7 @@ struct ReadDelegation: ~Copyable {
                 max(pauseMilliseconds, 2 * followers[follower].backoffMilliseconds),
                 Self.backoffLimitMilliseconds)
             followers[follower] = Follower(
-                group: batch.group, node: batch.node,
+                group: batch.group, node: batch.node, isForStaleReads: batch.isStale,
                 nextProbeAt: now.boot.advanced(milliseconds: backoff), backoffMilliseconds: backoff)
         }
         guard let input = batch.input, input.isWaiting(services) else { return }
@@ -285,7 +344,9 @@ struct ReadDelegation: ~Copyable {
     }
 
     private func follower(of batch: Batch) -> Int? {
-        followers.firstIndex { $0.group == batch.group && $0.node == batch.node }
+        followers.firstIndex {
+            $0.group == batch.group && $0.node == batch.node && $0.isForStaleReads == batch.isStale
+        }
     }
 
     private mutating func removeEnded() {

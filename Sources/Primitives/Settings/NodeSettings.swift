@@ -121,8 +121,8 @@ package struct NodeSettings: Equatable, Sendable {
         labels.zone = table.declare(
             "node.zone", .text(lengths: 0...64), default: labels.zone,
             """
-            Rack or availability zone. A shard's replicas are spread across zones where possible. May change \
-            between restarts.
+            Rack or availability zone. A shard's replicas are spread across zones where possible, and a proxy \
+            prefers the replicas in its own. May change between restarts.
             """)
         labels.weight = table.declare(
             "node.weight", .integer(0...1000), default: labels.weight,

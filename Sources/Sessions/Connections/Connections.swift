@@ -46,6 +46,8 @@ package struct Connections: ~Copyable {
     package var replyLimits = OutputLimits()
     /// `failover-errors close`.
     package var closesOnFailover = false
+    /// Whether any client may allow stale reads. It stays set, so that no write goes unnoticed afterwards.
+    package var mayReadStale = false
     private var cancelledWaits: [CancelledWait] = []
     private var lastOutputCheckAt = Instant.zero
     /// Requests of clients that were answered `-UNCERTAIN`.

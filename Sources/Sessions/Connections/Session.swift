@@ -300,6 +300,16 @@ package struct Session: ~Copyable, Sendable {
 
     package mutating func noteCommand(_ row: Int) { client?.lastCommand = row }
 
+    package mutating func noteUnfinishedWrites() { client?.writesEndedAt = nil }
+
+    /// Dates the client's writes, unless that is done or a request is in progress. `now` may precede the last reply by a moment.
+    package mutating func noteEndOfWrites(now: Instant) {
+        guard client?.writesEndedAt == nil, hasNoPendingReplies, !transaction.isExecuting else {
+            return
+        }
+        client?.writesEndedAt = now.advanced(nanoseconds: 1)
+    }
+
     package mutating func noteActivity(now: Instant) { client?.lastActiveAt = now }
 
     /// See ``Connections/deliverInTurn(_:to:)``.
@@ -377,6 +387,10 @@ package struct ClientState: Sendable {
     package var libraryName: [UInt8] = []
     package var libraryVersion: [UInt8] = []
     package var isReadOnly = false
+    /// `CLIENT MAX-STALENESS`; `nil`: the user's bound applies.
+    package var stalenessMilliseconds: Int?
+    /// A time by which all its writes had been answered; `nil` if none is known yet. Kept only while ``Connections/mayReadStale``.
+    package var writesEndedAt: Instant?
     /// When a request other than a read was last answered with `MOVED`.
     package var writeRedirectedAt: Instant?
     /// The time of the last failover after which it was made to reload its slot map.
@@ -407,6 +421,7 @@ package struct ClientState: Sendable {
         name = []
         syncOptions = SyncOptions()
         isReadOnly = false
+        stalenessMilliseconds = nil
         isEvictionExempt = false
     }
 }

@@ -4,7 +4,7 @@ import ShardState
 
 /// One client's consecutive reads, which its node or proxy delegates to a follower (docs/internals/consensus.md).
 ///
-/// `UInt64` number · `UInt8` database · `UInt8` flags as in a forwarded request · the requests. A batch without requests is a probe.
+/// `UInt64` number · `UInt8` database · `UInt8` flags as in a forwarded request · a ``Staleness`` if a flag says so · the requests. A batch without requests is a probe.
 package struct ReadBatch: Sendable {
     /// `UInt64` number · `UInt8` 1 if the follower had a read index · `UInt32` requests served · `UInt32` their byte count · their replies.
     package struct Reply {
@@ -36,7 +36,21 @@ package struct ReadBatch: Sendable {
         }
     }
 
+    /// `UInt32` the client's bound in milliseconds · `UInt32` the greatest age that the state may have, in microseconds.
+    package struct Staleness: Sendable {
+        package let boundMilliseconds: Int
+        /// Less than the bound after the client's own write.
+        package let ageNanoseconds: UInt64
+
+        package init(boundMilliseconds: Int, ageNanoseconds: UInt64) {
+            (self.boundMilliseconds, self.ageNanoseconds) = (boundMilliseconds, ageNanoseconds)
+        }
+    }
+
+    private static var stalenessBit: UInt8 { 32 }
+
     package let number: UInt64
+    package let staleness: Staleness?
     package let location: KeyLocation
     package let version: RESPVersion
     package let touchesKeys: Bool
@@ -50,24 +64,36 @@ package struct ReadBatch: Sendable {
         let database = DatabaseID(rawValue: try reader.read(UInt8.self, "database"))
         let flags = try reader.read(UInt8.self, "RESP version")
         guard let database, let slot = database.slot,
-            let version = RESPVersion(rawValue: flags & ~ForwardFrame.noTouchBit)
+            let version = RESPVersion(
+                rawValue: flags & ~(ForwardFrame.noTouchBit | Self.stalenessBit))
         else { throw DecodingFailure(what: "header of a read batch", offset: range.lowerBound) }
+        staleness =
+            flags & Self.stalenessBit == 0
+            ? nil
+            : Staleness(
+                boundMilliseconds: Int(try reader.read(UInt32.self, "staleness bound")),
+                ageNanoseconds: 1000 * UInt64(try reader.read(UInt32.self, "age")))
         location = KeyLocation(slot: slot, database: database)
         (self.version, touchesKeys) = (version, flags & ForwardFrame.noTouchBit == 0)
         (self.frame, requests) = (frame, reader.offset..<range.upperBound)
     }
 
     package static func encode(
-        _ requests: Span<UInt8>, number: UInt64, of session: borrowing Session
+        _ requests: Span<UInt8>, number: UInt64, staleness: Staleness? = nil,
+        of session: borrowing Session
     ) -> [UInt8] {
         let database = session.database
         let flags = ForwardFrame.flags(
             session.version, touchesKeys: session.touchesKeys, isTracked: false)
         var bytes: [UInt8] = []
-        bytes.append(addingCapacity: 10 + requests.count) { item in
+        bytes.append(addingCapacity: 18 + requests.count) { item in
             item.append(littleEndian: number)
             item.append(database.rawValue)
-            item.append(flags)
+            item.append(staleness == nil ? flags : flags | stalenessBit)
+            if let staleness {
+                item.append(littleEndian: UInt32(clamping: staleness.boundMilliseconds))
+                item.append(littleEndian: UInt32(clamping: staleness.ageNanoseconds / 1000))
+            }
             item.append(copying: requests)
         }
         return bytes

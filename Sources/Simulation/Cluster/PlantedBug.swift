@@ -107,6 +107,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case scriptTimeOfEntry = "script-time-of-entry"
     case scriptInfoCountsHeap = "script-info-counts-heap"
     case scriptTakenForRead = "script-taken-for-read"
+    case freshnessUnanswered = "freshness-unanswered"
+    case freshnessUnapplied = "freshness-unapplied"
+    case staleReadMissesOwnWrite = "stale-read-misses-own-write"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -130,7 +133,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .promiseWaived,
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
-            .followerAheadOfLeader, .followerBehindReadIndex,
+            .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
+            .freshnessUnapplied, .staleReadMissesOwnWrite,
         ]
         let ofFailovers: [Self] = [
             .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,
@@ -275,6 +279,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .refusedRequestForgotten: "a refused request is retried only once"
         case .closedSubscriberStays: "a closed connection keeps its subscriptions"
         case .scriptTakenForRead: "a script that writes is answered without the log"
+        case .freshnessUnanswered:
+            "a follower that is cut off serves reads beyond their staleness bound"
+        case .freshnessUnapplied:
+            "a follower with a backlog serves reads beyond their staleness bound"
+        case .staleReadMissesOwnWrite: "a stale read misses its own connection's write"
         case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
         case .scriptInfoCountsHeap:
             "INFO in a script counts removed TTLs until a snapshot is loaded"
@@ -393,6 +402,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .refusedRequestForgotten: .node(.refusedRequestForgotten)
         case .closedSubscriberStays: .node(.closedSubscriberStays)
         case .scriptTakenForRead: .node(.scriptTakenForRead)
+        case .freshnessUnanswered: .node(.freshnessUnanswered)
+        case .freshnessUnapplied: .node(.freshnessUnapplied)
+        case .staleReadMissesOwnWrite: .node(.staleReadMissesOwnWrite)
         case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
         case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }

@@ -54,7 +54,7 @@ extension Drills {
         }
     }
 
-    private func setApplyPause(milliseconds: Int) {
+    func setApplyPause(milliseconds: Int) {
         for node in world.nodes {
             for host in node.process?.loops ?? [] {
                 host.core.setApplyPause(milliseconds: milliseconds)

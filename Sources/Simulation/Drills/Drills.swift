@@ -63,6 +63,9 @@ struct Drills {
             key = "reads\(round)"
             readCounterEverywhere()
             for client in DrillClients.numbers { disconnect(client) }
+            key = "stale\(round)"
+            StalenessDrill(self, isPartition: round % 2 == 0).run()
+            for client in DrillClients.numbers { disconnect(client) }
         }
     }
 

@@ -29,6 +29,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// Reads served as a follower, and requests for their read indexes.
     package var followerReads = 0
     package var readIndexRequests = 0
+    /// Those of ``followerReads`` that did not wait for the leader, because their clients allow staleness.
+    package var staleReads = 0
     /// Those of ``forwards`` that followers have answered.
     package var delegatedReads = 0
     package var pooledReads = 0
@@ -118,6 +120,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.redirections -= baseline.redirections
         rest.forwards -= baseline.forwards
         rest.followerReads -= baseline.followerReads
+        rest.staleReads -= baseline.staleReads
         rest.delegatedReads -= baseline.delegatedReads
         rest.pooledReads -= baseline.pooledReads
         rest.readIndexRequests -= baseline.readIndexRequests

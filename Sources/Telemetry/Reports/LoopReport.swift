@@ -139,6 +139,7 @@ package struct LoopReport: Sendable {
         }
         statistics.forwards += other.statistics.forwards
         statistics.followerReads += other.statistics.followerReads
+        statistics.staleReads += other.statistics.staleReads
         statistics.delegatedReads += other.statistics.delegatedReads
         statistics.pooledReads += other.statistics.pooledReads
         statistics.readIndexRequests += other.statistics.readIndexRequests

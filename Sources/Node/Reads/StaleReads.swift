@@ -1,0 +1,191 @@
+import Commands
+import Consensus
+import NodeProtocol
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+
+/// Decides which reads a follower may serve without asking its leader, because their client allows bounded staleness
+/// (docs/internals/consensus.md). All other reads take the linearizable paths.
+///
+/// Invariant: such a read sees every write that was acknowledged more than the bound ago, and all earlier writes of its connection.
+struct StaleReads {
+    /// Plain reads at the start of a session's input.
+    struct Run {
+        /// That of the first one.
+        let slot: SlotID
+        let byteCount: Int
+    }
+
+    /// Tells these probes from the requests of ``ReadIndexQueue``.
+    private static var probeMark: UInt64 { 1 << 63 | 1 << 62 }
+    /// Input is examined in pieces, so that a long pipeline isn't parsed again whenever it has to wait.
+    private static var runByteLimit: Int { 64 << 10 }
+
+    var rules = StalenessRules()
+    private var followers = SortedMap<ShardIndex, Freshness>()
+    private var probeCount: UInt64 = 0
+
+    var isIdle: Bool { followers.isEmpty }
+
+    // MARK: Clients
+
+    /// The bound of a client in milliseconds; 0 if its reads are linearizable.
+    func bound(of index: SessionIndex, _ services: borrowing LoopServices) -> Int {
+        guard services.connections[index].client?.isExporting == false else { return 0 }
+        return services.connections[index].client?.stalenessMilliseconds
+            ?? services.connections[index].client.flatMap { rules.bounds[$0.login.user] } ?? 0
+    }
+
+    /// How old a state the client's next read may see. It must have no request in progress.
+    static func staleness(
+        of index: SessionIndex, bound: Int, now: Instant, _ services: inout LoopServices
+    ) -> ReadBatch.Staleness {
+        services.connections[index].noteEndOfWrites(now: now)
+        var age = UInt64(bound) * 1_000_000
+        if services.settings.fault != .staleReadMissesOwnWrite {
+            age = min(
+                age,
+                now.nanoseconds(since: services.connections[index].client?.writesEndedAt ?? now))
+        }
+        return ReadBatch.Staleness(boundMilliseconds: bound, ageNanoseconds: age)
+    }
+
+    /// `nil` unless the input begins with a plain read of a numbered database.
+    static func run(
+        startingAt input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
+    ) -> Run? {
+        guard let first = FollowerReads.slot(ofFirstRead: input, of: index, services) else {
+            return nil
+        }
+        let rest = input.extracting(droppingFirst: first.byteCount).extracting(first: runByteLimit)
+        return Run(
+            slot: first.slot,
+            byteCount: first.byteCount + prefix(of: rest, services) { $0.isPlainRead })
+    }
+
+    /// Whether executed requests have certainly written nothing.
+    static func areHarmless(_ requests: Span<UInt8>, _ services: borrowing LoopServices) -> Bool {
+        let byteCount = prefix(of: requests, services) { row in
+            switch row.kind {
+            case .read, .session(.ping), .session(.select), .session(.scan): true
+            case .write, .session: false
+            }
+        }
+        return byteCount == requests.count
+    }
+
+    /// The length of the whole requests at the start of `bytes` whose commands meet a condition.
+    private static func prefix(
+        of bytes: Span<UInt8>, _ services: borrowing LoopServices,
+        while isWanted: (DispatchTable.Row) -> Bool
+    ) -> Int {
+        var used = 0
+        var frame = RequestFrame()
+        while used < bytes.count {
+            let rest = bytes.extracting(droppingFirst: used)
+            guard
+                case .complete(let byteCount)? = try? RequestParser(limits: .unlimited).parse(
+                    rest, into: &frame),
+                let row = services.executor.table.find(
+                    Request(bytes: rest.extracting(first: byteCount), frame: frame)),
+                isWanted(services.executor.table.rows[row])
+            else { break }
+            used += byteCount
+        }
+        return used
+    }
+
+    // MARK: Followers
+
+    /// Whether the follower may serve a read now. If not, it asks its leader for a proof at the end of the turn.
+    mutating func isFresh(
+        _ shard: ShardIndex, for staleness: ReadBatch.Staleness, now: Instant,
+        _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        let oldest = Instant(
+            nanoseconds: now.nanoseconds - min(now.nanoseconds, staleness.ageNanoseconds))
+        let isCovered = followers[shard, default: Freshness()].covers(
+            oldest, boundMilliseconds: staleness.boundMilliseconds,
+            applied: Self.applied(by: shard, replicas, services), now: now)
+        return isCovered && replicas.isBetweenEntries(shard)
+            && !replicas.eventClasses.contains(.miss)
+    }
+
+    /// Answers the reads that a proxy or another node has delegated, or none of them if the replica is too stale.
+    @inline(never)
+    mutating func serve(
+        _ batch: ReadBatch, _ staleness: ReadBatch.Staleness, of index: SessionIndex, now: Moment,
+        _ followerReads: inout FollowerReads, _ replicas: borrowing Replicas,
+        _ services: inout LoopServices
+    ) {
+        guard services.settings.raft.servesFollowerReads,
+            let shard = followerReads.follower(of: batch.location.slot, replicas)
+        else { return batch.refuse(for: index, &services) }
+        guard isFresh(shard, for: Self.onOwnClock(staleness), now: now.boot, replicas, services)
+        else {
+            return batch.refuse(for: index, isAvailable: true, &services)
+        }
+        let before = services.statistics.followerReads
+        batch.serve(
+            for: index, on: shard, clock: replicas.shards[shard].stamp(now: now),
+            &followerReads.accesses, replicas, &services)
+        services.statistics.staleReads += services.statistics.followerReads - before
+    }
+
+    /// The sender has measured the age, and its clock may be up to a tenth faster.
+    static func onOwnClock(_ staleness: ReadBatch.Staleness) -> ReadBatch.Staleness {
+        ReadBatch.Staleness(
+            boundMilliseconds: staleness.boundMilliseconds,
+            ageNanoseconds: staleness.ageNanoseconds / 8 * 7)
+    }
+
+    /// Called at the end of each turn.
+    mutating func sendProbes(
+        now: Instant, _ replicas: borrowing Replicas, _ services: inout LoopServices
+    ) {
+        if followers.values.contains(where: { $0.isIdle(now: now) }) {
+            followers.removeAll { _, freshness in freshness.isIdle(now: now) }
+        }
+        for position in followers.keys.indices
+        where followers[valueAt: position].needsProbe(now: now) {
+            let shard = followers.keys[position]
+            guard !replicas.shards[shard].isLeader, !replicas.shards[shard].isRetired,
+                let leader = replicas.shards[shard].raft.leader
+            else { continue }
+            probeCount += 1
+            // The incarnation keeps the numbers apart from those of the node's earlier processes.
+            let number = Self.probeMark | (services.outbox.ownAddress.incarnation >> 3 + probeCount)
+            followers[valueAt: position].noteProbe(
+                number, applied: Self.applied(by: shard, replicas, services), now: now)
+            if services.settings.fault == .freshnessUnanswered {
+                followers[valueAt: position].receive(
+                    RaftMessage.ReadIndex(index: .zero, entryTerm: .zero, clock: 0), number: number)
+            }
+            replicas.requestReadIndex(number, of: shard, from: leader, using: &services)
+        }
+    }
+
+    /// - Returns: Whether the response is to a probe.
+    mutating func receive(
+        _ readIndex: RaftMessage.ReadIndex?, number: UInt64, of group: GroupID,
+        _ replicas: borrowing Replicas
+    ) -> Bool {
+        guard number & Self.probeMark == Self.probeMark else { return false }
+        if let readIndex, let shard = replicas.shardIndexes[group] {
+            followers[shard]?.receive(readIndex, number: number)
+        }
+        return true
+    }
+
+    private static func applied(
+        by shard: ShardIndex, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> (index: LogIndex, term: Term) {
+        services.settings.fault == .freshnessUnapplied
+            ? (replicas.shards[shard].raft.lastIndex, replicas.shards[shard].raft.term)
+            : (replicas.shards[shard].appliedIndex, replicas.shards[shard].appliedTerm)
+    }
+}
