@@ -246,7 +246,7 @@ def same_schedule():
     def told(seed):
         return [(entry.name, entry.fault.target, entry.begin, entry.end) for entry in schedule.plan(seed, 300, NODES)]
     assert told(1) == told(1) != told(2)
-    assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove", "split"}
+    assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove", "split", "zone"}
 
 
 def late_departure():
@@ -267,6 +267,19 @@ def long_run():
         report = Report(*world.run(NODES, SECONDS, seed, "martlet", "sync", [], tell=lambda line: None, keep=path), "")
         assert report.is_right, report.text()
     print(report.text())
+
+
+def zone():
+    """nine nodes lose a zone, and its readers stay within their bound; a planted bug is caught"""
+    def violations(bug):
+        with concurrent.futures.ProcessPoolExecutor(1) as other:
+            return other.submit(lose_zone, bug).result()
+    assert violations(None) == []
+    assert any("was acknowledged" in fault["text"] for fault in violations("freshness-unanswered"))
+
+
+def lose_zone(bug):
+    return world.run(9, 20, 1, "martlet", "sync", ["zone"], KINDS, tell=lambda line: None, bug=bug, lengths=(3, 8))[1]["violations"]
 
 
 def lose_power():
@@ -313,6 +326,7 @@ def main():
     whole.test(same_schedule)
     whole.test(late_departure)
     if LONG:
+        whole.test(zone)
         whole.test(long_run)
     else:
         # Each in a network of its own, which a process moves into.

@@ -6,7 +6,7 @@ import itertools
 import signal
 import threading
 
-from partitions.network import CLIENTS, double, rule
+from partitions.network import CLIENTS, double, rule, zone_of
 from partitions.slow_links import Link
 
 
@@ -363,8 +363,22 @@ class Split(Remove):
         self.is_asked = self.is_asked or world.target.split(self.node)
 
 
+class Zone(Fault):
+    says = "One of three zones can't reach the others. Its clients, which allow stale reads, still reach it."
+    least_nodes = 3
+    moves_copies = True
+
+    def draw(self, random):
+        zone = zone_of(random.choice(self.nodes))
+        self.lost = [node for node in self.nodes if zone_of(node) == zone]
+        self.target = f"zone {zone}, nodes {' '.join(map(str, self.lost))}"
+
+    def cuts(self):
+        return between(self.lost, [node for node in self.nodes if node not in self.lost])
+
+
 FAULTS = {
     "isolate": Isolate, "halves": Halves, "one-way": OneWay, "bridge": Bridge, "ring": Ring, "alone": Alone,
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
-    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split}
+    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split, "zone": Zone}

@@ -46,6 +46,10 @@ def name_of(host):
     return "clients" if host == CLIENTS else f"node-{host}"
 
 
+def zone_of(host: int) -> str:
+    return "abc"[(host - 1) % 3]
+
+
 def address_of(host, second=False):
     return f"{PREFIX}.{(host or SECOND - 1) + (SECOND if second else 0)}"
 

@@ -12,7 +12,7 @@ import subprocess
 
 from disks import run
 from harness import MARTLET, Closed, RawClient, end_process, wait_until
-from partitions.network import CLIENTS, address_of, command_on, inside
+from partitions.network import CLIENTS, address_of, command_on, inside, zone_of
 
 CLUSTER_PORT, PLAIN_PORT, PEER_PORT, ADMIN_PORT = 7000, 6379, 17000, 7080
 WELL_SECONDS = 90
@@ -96,7 +96,7 @@ class Martlet:
     # Whether a node that reaches no majority stops to lead.
     needs_majority = True
 
-    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False):
+    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False, has_zones=False):
         self.hosts, self.shards_per_node = hosts, 3
         # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
         copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
@@ -110,6 +110,7 @@ class Martlet:
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
                 "--cluster.secret", "0123456789abcdef", "--cluster.seeds", seeds,
                 *(copies if moves_copies else ["--cluster.replicas", min(len(hosts), 7)]), "--durability", durability,
+                *(["--node.zone", zone_of(host.number)] if has_zones else []),
                 *(["--security.debug-commands=true"] if allows_debug else []),
                 # So small that old files are used again, and snapshots taken, within a minute.
                 "--journal.segment-size", "1mb", "--journal.snapshot-after", "1mb"])]

@@ -1,5 +1,6 @@
 """A run: hosts, servers, the workload, faults that come and go, and what is seen of it all."""
 import contextlib
+import functools
 import json
 import shutil
 import subprocess
@@ -9,7 +10,7 @@ import time
 import containers
 import disks
 from harness import MARTLET, end_process, folder, wait_until
-from partitions import network, schedule, subscribers
+from partitions import network, schedule, stale_readers, subscribers
 from partitions.answers import Answers
 from partitions.faults import FAULTS
 from partitions.servers import CLUSTER_PORT, PLAIN_PORT, TARGETS, WELL_SECONDS, Host, clock_library, compiler
@@ -203,14 +204,20 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
     options = {"moves_copies": True} if any(FAULTS[name].moves_copies for name in faults) else {}
     if bug:
         options["allows_debug"] = True
+    if "zone" in faults:
+        options["has_zones"] = True
     with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability, **options) as made:
         planned = schedule.plan(seed, seconds, count, faults, **lengths)
         workload = Workload(made.target, seed, path, kinds, only_cluster)
-        traffic = None
+        traffic = readers = None
         try:
             workload.wait_busy()
             if made.target.has_plain_port and not only_cluster:
-                traffic = subscribers.start(made.target.addresses(), bug)
+                traffic = subscribers.start(made.target.addresses(), bug if bug in subscribers.BUGS else None)
+                if "zone" in faults:
+                    readers = stale_readers.StaleReaders(
+                        [(host, PLAIN_PORT) for host in made.target.addresses()], functools.partial(network.on_host, network.CLIENTS),
+                        bug if bug in stale_readers.BUGS else None)
             made.start = time.monotonic()
             made.play(planned, seconds, workload, tell)
             made.heal()
@@ -221,6 +228,9 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
                 tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
             wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures) if traffic else []
+            if readers:
+                wrong += readers.finish()
+                tell(f"{readers.read_count} reads allowed staleness, and {readers.stale_count} of them were stale")
             outcome = workload.settle(seconds)
             outcome["violations"] += [{"text": text, "history": []} for text in wrong]
             outcome["deliveries"] = sum(len(each.texts) for each in traffic.subscriptions) if traffic else 0
@@ -228,6 +238,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             with open(workload.file) as lines:
                 return made, outcome, Answers(lines, made.start, made.end - made.start, count)
         finally:
+            if readers:
+                readers.finish()
             if traffic:
                 traffic.close()
             end_process(workload.process)
