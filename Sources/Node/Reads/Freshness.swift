@@ -24,7 +24,7 @@ struct Freshness {
     private var probes = Deque<Probe>()
     private var provenAt: Instant?
     private var lastSentAt: Instant?
-    /// A read has missed for lack of a probe from this time or later.
+    /// A read has missed for lack of a probe later than this.
     private var wantedSince = Instant.zero
     /// The tightest bound that reads have lately had, and when it was last seen.
     private var tightest = (milliseconds: Int.max, at: Instant.zero)
@@ -34,7 +34,7 @@ struct Freshness {
         now.milliseconds(since: lastReadAt) >= Self.lingerMilliseconds
     }
 
-    /// Whether a replica that has applied so far has every write that was acknowledged before `oldest`. It also notes the demand.
+    /// Whether a replica that has applied so far has every write that was acknowledged by `oldest`. It also notes the demand.
     mutating func covers(
         _ oldest: Instant, boundMilliseconds: Int, applied: (index: LogIndex, term: Term),
         now: Instant
@@ -45,16 +45,16 @@ struct Freshness {
         {
             tightest = (boundMilliseconds, now)
         }
-        if provenAt.map({ $0 >= oldest }) == true { return true }
+        if provenAt.map({ $0 > oldest }) == true { return true }
         prove(applied: applied)
         wantedSince = max(wantedSince, oldest)
-        return provenAt.map { $0 >= oldest } ?? false
+        return provenAt.map { $0 > oldest } ?? false
     }
 
     /// Whether to send a probe now. Four for each bound leave three quarters of it for the round trip and for applying.
     func needsProbe(now: Instant) -> Bool {
         guard let lastSentAt else { return true }
-        let interval = lastSentAt < wantedSince ? 0 : tightest.milliseconds / 4
+        let interval = lastSentAt <= wantedSince ? 0 : tightest.milliseconds / 4
         let limits = Self.intervalMilliseconds
         return now.milliseconds(since: lastSentAt)
             >= min(max(interval, limits.lowerBound), limits.upperBound)
