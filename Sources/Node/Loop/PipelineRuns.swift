@@ -237,8 +237,7 @@ enum PipelineRuns {
         let start = services.connections.writer.buffer.count
         var reader = PlainReader(for: index, services)
         var command = PlainReader.Command(Int(first.row), services)
-        // Unmanaged saves a retain for each read. The shard owns its state throughout.
-        var machine = unsafe Unmanaged<StateMachine>?.none
+        var machine: StateMachine?
         var (count, used, row, isFollower) = (0, 0, 0, false)
         services.executor.calls.begin()
         while let (parsed, hints) = ahead.peek(after: count), hints.path == .read,
@@ -251,9 +250,7 @@ enum PipelineRuns {
                 if let clock = followerReads.clock(of: shard, in: database, for: index),
                     !database.isSharded
                 {
-                    unsafe machine = reader.select(shard, present: clock, replicas).map {
-                        unsafe .passUnretained($0)
-                    }
+                    machine = reader.select(shard, present: clock, replicas)
                     isFollower = true
                 } else {
                     guard replicas.servesAtOnce(shard, for: index, now: now, services),
@@ -264,18 +261,15 @@ enum PipelineRuns {
                                 of: Requester(index), to: replicas.shards[shard].group,
                                 at: .here(replicas.shards[shard].view.term), using: services)
                     else { break }
-                    unsafe machine = reader.select(
-                        shard, present: replicas.shards[shard].view.present, replicas
-                    ).map { unsafe .passUnretained($0) }
+                    machine = reader.select(
+                        shard, present: replicas.shards[shard].view.present, replicas)
                 }
             }
             if hints.row != command.row { command = PlainReader.Command(Int(hints.row), services) }
             let request = ahead.request(parsed, in: bytes.extracting(droppingFirst: used))
             let location = KeyLocation(slot: slot, database: database)
-            let isServed = unsafe machine?._withUnsafeGuaranteedRef {
-                reader.run(request, command, at: location, on: $0, &services)
-            }
-            guard isServed == true else { break }
+            guard let machine, reader.run(request, command, at: location, on: machine, &services)
+            else { break }
             (count, used, row) = (count &+ 1, used &+ request.bytes.count, Int(hints.row))
             if isFollower {
                 followerReads.accesses.add(reader.usedKeyHash, in: database, on: shard)
