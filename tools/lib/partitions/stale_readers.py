@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 
 from harness import Closed, RawClient
 
-BOUND_MILLISECONDS = 500
+# Shorter than the time after which a follower gives up its leader, so that a wrong proof shows.
+BOUND_MILLISECONDS = 100
 KEY = "stale-readers:counter"
 # For --plant, with their names in DEBUG PLANT.
 BUGS = {"freshness-unanswered": "freshnessUnanswered", "stale-read-misses-own-write": "staleReadMissesOwnWrite"}
@@ -26,7 +27,8 @@ class StaleReaders:
         # Reads that were below an acknowledged value, but within the bound.
         self.stale_count = 0
         self._bug = bug
-        self._wrong: list[str] = []
+        self._missed_own: list[str] = []
+        self._too_old: list[str] = []
         # Whenever the highest acknowledged value rose: the time, and that value.
         self._highs: list[tuple[float, int]] = [(0.0, 0)]
         self._lock = threading.Lock()
@@ -34,11 +36,11 @@ class StaleReaders:
         self._threads = [spawn(self._client(address, writes)) for address in addresses for writes in (False, True)]
 
     def finish(self) -> list[str]:
-        """Ends the clients, and returns the first violations."""
+        """Ends the clients, and returns the first violations of each kind."""
         self._is_over.set()
         for thread in self._threads:
             thread.join()
-        return self._wrong[:10] if self.read_count else ["no reader that allows staleness got a reply"]
+        return self._too_old[:5] + self._missed_own[:5] if self.read_count else ["no reader that allows staleness got a reply"]
 
     def _client(self, address: Address, writes: bool) -> Callable[[], None]:
         def run() -> None:
@@ -70,6 +72,6 @@ class StaleReaders:
             self.read_count += 1
             self.stale_count += value < highest_before(sent)
             if value < own:
-                self._wrong.append(f"a client of {address[0]} read {value} after its own increment to {own}")
+                self._missed_own.append(f"a client of {address[0]} read {value} after its own increment to {own}")
             elif value < (floor := highest_before(sent - BOUND_MILLISECONDS / 1000)):
-                self._wrong.append(f"a client of {address[0]} read {value}, more than {BOUND_MILLISECONDS} ms after {floor} was acknowledged")
+                self._too_old.append(f"a client of {address[0]} read {value}, more than {BOUND_MILLISECONDS} ms after {floor} was acknowledged")
