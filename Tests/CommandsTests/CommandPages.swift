@@ -284,5 +284,5 @@ enum CommandPages {
 
 extension Command {
     /// Whether Redis has no such command (`CL.THROTTLE` is a module's).
-    var isOwn: Bool { name.contains(".") || name == "once" }
+    var isOwn: Bool { name.contains(".") || ["once", "max-staleness"].contains(name) }
 }
