@@ -105,13 +105,14 @@ struct SlowNodes: Sendable {
     }
 
     /// The fastest recent answer of each peer that has given a few.
-    var roundTrips: [NodeDelay] {
+    var roundTrips: [DistanceWatch.RoundTrip] {
         peers.compactMap { node, peer in
             let answers = peer.delays.filter { $0 < lostMilliseconds }
             guard answers.count >= leastRoundTripCount, let fastest = answers.min() else {
                 return nil
             }
-            return NodeDelay(node: node, milliseconds: fastest)
+            return DistanceWatch.RoundTrip(
+                peer: node, fastest: fastest, upperQuartile: answers.upperQuartile)
         }
     }
 
