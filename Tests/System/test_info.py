@@ -6,6 +6,7 @@ import time
 from harness import ROUND_ROBIN, ROOT, Suite, admin, cluster, RawClient, redis_cluster_node, wait_until
 
 suite = Suite("info")
+VALKEY_FIELDS = {"availability_zone"}
 
 
 def documented(heading):
@@ -64,7 +65,7 @@ def all_of_redis(nodes, redis_port):
     for section, names in given.items():
         wrong += [f"{section}: {name} is not redis-server's" for name in names
                   if not name.startswith(("martlet_", "acl_access_denied_", "expired_subkeys")) and name not in found.get(section, ())
-                  and section not in ("Keyspace", "Errorstats")]
+                  and section not in ("Keyspace", "Errorstats") and name not in VALKEY_FIELDS]
     assert not wrong, "\n".join(wrong)
 
 
