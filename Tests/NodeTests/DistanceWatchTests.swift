@@ -7,7 +7,8 @@ import Topology
 
 @Suite("A busy node is not taken for a distant one") struct DistanceWatchTests {
     private struct Rig {
-        private let (own, peer) = (ClusterRig.nodeID(0), ClusterRig.nodeID(1))
+        private let own = ClusterRig.nodeID(0)
+        private let peer = ClusterRig.nodeID(1)
         private var watch = DistanceWatch()
         private var now = Instant.zero
 
