@@ -26,6 +26,18 @@ def wait_for_shards(nodes: LocalCluster, count: int) -> None:
                lambda: f"there are {count} shards: {topology(nodes)}")
 
 
+def are_slots_even(report: dict) -> bool:
+    """Whether every node holds and leads its share of the slots, to within the narrowest shard."""
+    shards = [(shard, sum(last - first + 1 for first, last in shard["slots"])) for shard in report["shards"]]
+    for node in report["nodes"]:
+        share, margin = 16384 / len(report["nodes"]), min(width for _, width in shards)
+        held = sum(width for shard, width in shards if any(replica["node"] == node["id"] for replica in shard["replicas"]))
+        led = sum(width for shard, width in shards if shard.get("leader") == node["id"])
+        if abs(held - 3 * share) > margin or abs(led - share) > margin:
+            return False
+    return bool(shards)
+
+
 def finish(clients: list) -> None:
     for client in clients:
         client.finish()
@@ -73,7 +85,7 @@ def too_few() -> None:
         for kind in ("message", "pmessage"):
             found = [(message["channel"], message["data"]) for message in heard if message["type"] == kind]
             assert sorted(found, key=lambda pair: pair[0]) == sorted(sent, key=lambda pair: pair[0]), kind
-        wait_for(nodes, lambda found: set(found.values()) == {(9, 3)})
+        wait_for(nodes, lambda found: len(found) == 4 and are_slots_even(topology(nodes)))
         finish(clients)
         check()
         assert not any(client.execute_command("RATE.LIMIT", f"rate:{key}", 1, 600_000)[0] for key in KEYS)
