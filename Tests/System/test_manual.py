@@ -10,7 +10,7 @@ import pytest
 import harness
 
 sys.path.append(str(harness.ROOT / "tools/lib"))
-from benchmarks import page, report  # noqa: E402
+from benchmarks import method_page, network_report, page, report, scale_report  # noqa: E402
 from benchmarks.jobs import standalone_port  # noqa: E402
 
 README = (harness.ROOT / "README.md").read_text()
@@ -46,3 +46,5 @@ def test_benchmark_page_is_generated_from_its_data() -> None:
     results = report.leading_results(document)
     assert results, "run tools/bench --publish"
     assert standalone_port.svg(results) == (harness.ROOT / "docs" / standalone_port.CHART).read_text()
+    assert method_page.markdown(document) == (harness.ROOT / "docs" / method_page.PATH).read_text()
+    assert scale_report.svg(network_report.by_row(document)) == (harness.ROOT / "docs" / scale_report.CHART).read_text()

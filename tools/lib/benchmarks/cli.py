@@ -8,28 +8,34 @@ import subprocess
 import sys
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import harness
 
-from . import machine, page, report
-from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle, imports,
-                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
-                   thread_scaling, throughput)
+from . import machine, method_page, network_report, page, report, scale_report
+from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, distance, element_sizes, failover, fragmentation, hung_leader, idle,
+                   imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, scale, snapshots,
+                   standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution. The manual's main rows come first, so that an interrupted run has them.
 JOBS = (applications, standalone_port, cpu_cost, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key,
-        thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds)
+        thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds,
+        scale, distance)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
-GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS}
+GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS,
+          "scale": scale.ROWS, "distance": distance.ROWS}
 FULL = Options(quick=False, rounds=5, seconds=4, failovers=10, only=())
 QUICK = Options(quick=True, rounds=1, seconds=0.3, failovers=1, only=())
 PUBLISHED = Options(quick=False, rounds=3, seconds=1, failovers=3, only=page.ROWS, checks_generator=False)
 DOCS = harness.ROOT / "docs"
 DATA = "benchmarks.json"
+
+
+def rows_of(names: Sequence[str]) -> list[str]:
+    return [row for name in names for row in GROUPS.get(name, [name])]
 
 
 def parse_arguments(description: str) -> argparse.Namespace:
@@ -44,15 +50,18 @@ def parse_arguments(description: str) -> argparse.Namespace:
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).resolve(), metavar="PROGRAM",
                         help=f"the other build of Martlet for the row '{builds.ROW}' (default: this one)")
     parser.add_argument("--publish", action="store_true",
-                        help="measure the rows of docs/benchmarks.md, and rewrite it, its data, its chart and the README's summary")
+                        help="measure the rows of docs/benchmarks.md, and rewrite it, its data, its charts and the README's summary; "
+                             "scale and distance are measured only if --only names them")
     parser.add_argument("--out", type=pathlib.Path, metavar="FOLDER",
-                        help="write the report, its data and its chart into this folder; with --publish, instead of the manual")
+                        help="write the report, its data and its charts into this folder; with --publish, instead of the manual")
     parser.add_argument("--resume", action="store_true",
                         help="keep the rows that an interrupted run of the same commit wrote, and measure the rest")
     parser.add_argument("--no-build", action="store_true", help="use the program that was built last")
     arguments = parser.parse_args()
-    if arguments.publish and (arguments.quick or arguments.only):
-        parser.error("--publish measures all rows of the page in full: leave out --quick and --only")
+    if arguments.publish and arguments.quick:
+        parser.error("--publish measures in full: leave out --quick")
+    if arguments.publish and arguments.only and (arguments.resume or not set(rows_of(arguments.only)) <= set(network_report.ROWS)):
+        parser.error("--publish accepts --only for the rows of scale and distance alone, and then without --resume")
     if arguments.resume and not (arguments.publish or arguments.out):
         parser.error("--resume needs --publish or --out")
     if any(value is not None and value <= 0 for value in (arguments.rounds, arguments.seconds, arguments.failovers)):
@@ -65,7 +74,7 @@ def options_of(arguments: argparse.Namespace) -> Options:
     return dataclasses.replace(
         base, rounds=arguments.rounds or base.rounds, seconds=arguments.seconds or base.seconds,
         failovers=arguments.failovers or base.failovers, against=arguments.against,
-        only=[row for name in arguments.only or base.only for row in GROUPS.get(name, [name])])
+        only=rows_of(arguments.only or base.only))
 
 
 def resumed(fresh: Result, path: pathlib.Path) -> Result:
@@ -110,12 +119,26 @@ def write(document: Result, folder: pathlib.Path, render: Callable[[Result], str
     (folder / "benchmarks.md").write_text(render(document))
     if leading := report.leading_results(document):
         (folder / standalone_port.CHART).write_text(standalone_port.svg(leading))
+    if capacities := scale_report.svg(network_report.by_row(document)):
+        (folder / scale_report.CHART).write_text(capacities)
+
+
+def publish(document: Result, folder: pathlib.Path, is_partial: bool) -> None:
+    """Writes the manual's pages into `folder`, with the published rows that this run doesn't replace."""
+    earlier = folder / DATA if (folder / DATA).exists() else DOCS / DATA
+    document = network_report.merged(json.loads(earlier.read_text()), document, is_partial)
+    write(document, folder, page.markdown)
+    (folder / method_page.PATH).parent.mkdir(exist_ok=True)
+    (folder / method_page.PATH).write_text(method_page.markdown(document))
+    if folder == DOCS:
+        readme = harness.ROOT / "README.md"
+        readme.write_text(page.with_summary(readme.read_text(), document))
 
 
 def main(description: str) -> int:
     arguments = parse_arguments(description)
-    if arguments.publish and standalone_port.missing_peers():
-        sys.exit(f"--publish needs {page.PEERS} on the PATH")
+    if arguments.publish and not arguments.only and standalone_port.missing_peers():
+        sys.exit(f"--publish needs {method_page.PEERS} on the PATH")
     if not arguments.no_build and "MARTLET" not in os.environ:
         # With a cached build plan, SwiftPM skips the plugin that records the commit.
         subprocess.run(["tools/commit-id", ".build/commit_id.h"], cwd=harness.ROOT, check=True)
@@ -128,12 +151,10 @@ def main(description: str) -> int:
         document = resumed(document, (arguments.out or DOCS) / DATA)
 
     def save() -> None:
-        if arguments.out:
-            write(document, arguments.out, page.markdown if arguments.publish else report.markdown)
-        elif arguments.publish:
-            write(document, DOCS, page.markdown)
-            readme = harness.ROOT / "README.md"
-            readme.write_text(page.with_summary(readme.read_text(), document))
+        if arguments.publish:
+            publish(document, arguments.out or DOCS, is_partial=bool(arguments.only))
+        elif arguments.out:
+            write(document, arguments.out, report.markdown)
 
     succeeded = measure(document, options, save)
     if document["results"]:

@@ -3,6 +3,9 @@ from collections.abc import Sequence
 
 from .rounds import Result
 
+# A cell without a measurement.
+ABSENT = "–"
+
 
 def section(title: str, text: str) -> list[str]:
     return ["", f"## {title}", "", text]

@@ -1,16 +1,14 @@
-"""The manual's benchmark page and the README's summary: a selection of rows, all from one commit."""
+"""The manual's benchmark page and the README's summary: a selection of rows, from one commit except for scale and distance."""
 import re
 import statistics
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from . import report
+from . import method_page, network_report, report
 from .formatting import pair, ratio, section, table
-from .jobs import applications, cpu_cost, failover, hung_leader, idle, keys_at_rest, queues, read_scaling, standalone_port
+from .jobs import applications, cpu_cost, failover, hung_leader, keys_at_rest, queues, read_scaling, standalone_port
 from .load_generator import CLIENTS, KEYS, VALUE_BYTES
 from .rounds import Result
-
-PEERS = "Redis 8.8 or later, Valkey and etcd"
 
 
 class Workload(NamedTuple):
@@ -47,7 +45,7 @@ WORKLOADS = {
 AT_REST = {keys_at_rest.MEMORY: Workload("Keys per byte of RSS", "Each key has [overhead](capacity.md#memory), and RSS includes buffers."),
            keys_at_rest.RESTART: Workload("Restart speed", "The node replays its WAL.")}
 CPU_COSTS = {row: Workload(f"{case.label}, by CPU time", KERNEL * (case.pipeline == 1)) for row, case in cpu_cost.CASES.items()}
-SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS, idle.ROW)
+SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS)
 ROWS = (*applications.ROWS, *standalone_port.ROWS, *cpu_cost.ROWS, *WORKLOADS, *SECTIONS)
 HEADLINES = {
     "spread-set-16": "Durable `SET` on 3 nodes, pipeline of 16", "spread-set-1": "Durable `SET` on 3 nodes", "etcd-set": "Durable `SET` on 3 nodes",
@@ -55,17 +53,13 @@ HEADLINES = {
     "cpu-get-16": "`GET` on 1 node, pipeline of 16, by CPU time", "cpu-set-16": "`SET` on 1 node, fsync every second, pipeline of 16, by CPU time"}
 SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
 
-HOW_TO_MEASURE = f"""\
+HOW_TO_MEASURE = """\
 To load your own cluster, use either command. **Both write keys.**
 
     martlet bench --cluster a.example.org:7000 --command set --pipeline 16     # see: martlet help bench load
     redis-benchmark -h a.example.org -p 7000 --cluster -t set,get -P 16
 
-For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load.
-
-`tools/bench --publish` regenerates this page in about 15 minutes, and `--resume` continues an interrupted run. It needs {PEERS}
-on the `PATH`, in that order; conda-forge has all three. `tools/setup --extended` installs the job queues. `tools/bench --help` lists further rows.
-To measure a change, [compare two builds](internals/optimizations.md#measuring-a-change)."""
+For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load."""
 
 
 def setup(document: Result) -> list[str]:
@@ -82,19 +76,18 @@ def setup(document: Result) -> list[str]:
 
 def standalone(results: Sequence[Result]) -> list[str]:
     return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
-            *standalone_port.comparison(results)]
+            *standalone_port.comparison(results), "",
+            f"The [method]({method_page.PATH}#standalone-port) defines the columns and peers. `WAITAOF` matches Martlet's durability. "
+            "A lock takes etcd two round trips and Martlet one, which favors Martlet."]
 
 
 def workloads(results: Sequence[Result]) -> list[str]:
     return [*section("Throughput", f"Unless noted, {CLIENTS} clients send pipelines of 16 to one `periodic` node. Scripts, pub/sub and "
-                     "blocking pops use the standalone port, and the rest the cluster port."),
+                     "blocking pops use the standalone port, and the rest the cluster port. "
+                     f"The durable, two-thread, `PUBLISH` and `BRPOP` rows have [other setups and peers]({method_page.PATH}#throughput)."),
             *table(["Workload", "Requests/s", "Ratio"], 1, [
                 (WORKLOADS[result["row"]].label, pair(result, "throughput", ",.0f"),
-                 f"**{result['ratio']:.2f}** by CPU time" if result["row"] in queues.ROWS else ratio(result)) for result in results]), "",
-            "- **Durable** rows compare three `sync` nodes with one unreplicated Redis that has `appendfsync always`.",
-            "- **Two threads** are compared with Valkey's two I/O threads.",
-            "- **`PUBLISH`** compares `sync` nodes with a Redis without persistence. A message counts once every subscriber has verified it.",
-            "- **`BRPOP`** has one producer, and is compared with whichever of Redis and Valkey used less CPU time."]
+                 f"**{result['ratio']:.2f}** by CPU time" if result["row"] in queues.ROWS else ratio(result)) for result in results])]
 
 
 def losses(results: Sequence[Result]) -> list[str]:
@@ -106,7 +99,7 @@ def losses(results: Sequence[Result]) -> list[str]:
             rows.append((label, cost, f"{advantage:.2f}"))
     if not rows:
         return section("Where Martlet loses", "No ratio of this run is below 1.")
-    return [*section("Where Martlet loses", "These are all ratios below 1, except for [applications](#applications)."),
+    return [*section("Where Martlet loses", "These are all ratios below 1, except for [applications](#applications) and [scale and distance](#scale-and-distance)."),
             *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
 
 
@@ -114,13 +107,13 @@ def markdown(document: Result) -> str:
     results = {result["row"]: result for result in document["results"]}
     leading, others = report.leading_results(document), [results[row] for row in WORKLOADS if row in results]
     lines = ["# Benchmarks", "",
-             "Martlet beside Redis, Valkey and etcd, including [where it loses](#where-martlet-loses). [One command](#how-to-measure) generates "
-             "this page from one commit, and [benchmarks.json](benchmarks.json) has every round."]
+             "Martlet beside Redis, Valkey and etcd, including [where it loses](#where-martlet-loses). "
+             f"[`tools/bench`]({method_page.PATH}) generates this page, and [benchmarks.json](benchmarks.json) has every round."]
     if missing := [f"`{row}`" for row in ROWS if row not in results]:
         lines += ["", f"**Not measured:** {', '.join(missing)}."]
     lines += setup(document)
     if felt := report.results_of(document, applications.ROWS):
-        lines += applications.markdown(felt)
+        lines += applications.summary(felt, f"{method_page.PATH}#applications")
     if leading:
         lines += standalone(leading)
     if costs := report.results_of(document, cpu_cost.ROWS):
@@ -131,6 +124,7 @@ def markdown(document: Result) -> str:
     for row in SECTIONS:
         if row in results:
             lines += report.SECTIONS[row](results[row])
+    lines += network_report.markdown(document, f"{method_page.PATH}#scale-and-distance")
     return "\n".join(lines + section("How to measure", HOW_TO_MEASURE)) + "\n"
 
 

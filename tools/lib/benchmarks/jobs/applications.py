@@ -36,6 +36,7 @@ class Library(NamedTuple):
 LIBRARIES = {"bullmq": Library("BullMQ", 600), "rq": Library("RQ", 200), "huey": Library("Huey", 2000),
              "sidekiq": Library("Sidekiq", 1500), "celery": Library("Celery", 400)}
 ROWS = (WRITE, POLL, *LIBRARIES)
+INTRODUCTION = "Most libraries wait for each reply. The parentheses show Martlet's speed relative to the unreplicated peer."
 # The side with Valkey, two replicas and `WAITAOF`, and the libraries that waitaof.py can make send it.
 REPLICATED, WAITING_LIBRARIES = "waitaof", ("bullmq", "rq", "huey")
 # Measures one round: microseconds per request, or jobs per second.
@@ -148,11 +149,21 @@ def replicated_text(results: Sequence[Result]) -> str:
     return f" Patched to send it, they reach on Valkey with two replicas: {', '.join(rates)}." if rates else ""
 
 
+def summary(results: Sequence[Result], method_link: str) -> list[str]:
+    """The section without its legend."""
+    return [*section("Applications", INTRODUCTION), *comparison(results), "",
+            f"The [floor]({method_link}) only replicates and syncs a write. No library sends `WAITAOF`.{replicated_text(results)}"]
+
+
 def markdown(results: Sequence[Result]) -> list[str]:
-    return [*section("Applications", (
-        "Most libraries wait for each reply. The parentheses show Martlet's speed relative to the unreplicated peer.")), *comparison(results), "",
+    return [*section("Applications", INTRODUCTION), *comparison(results), "", *legend(results)]
+
+
+def legend(results: Sequence[Result], docs_path: str = "") -> list[str]:
+    """`docs_path` leads from the page to the manual's top directory."""
+    return [
         "- **The floor** (`tools/lib/benchmarks/commit_floor.c`) only replicates a write and syncs three logs.",
         "- **`SET`** is the median, and **the script** the mean, of one connection of `redis-benchmark`.",
         "- **Job queues** have one producer, one worker that doesn't fork, and empty jobs. BullMQ is its Python version. None sends `WAITAOF`."
         + replicated_text(results),
-        "- **On a follower** holds the leadership in place; by default it [follows the clients](capacity.md#leaders-follow-clients)."]
+        f"- **On a follower** holds the leadership in place; by default it [follows the clients]({docs_path}capacity.md#leaders-follow-clients)."]

@@ -200,15 +200,18 @@ def markdown(results: Sequence[Result], runs: str) -> list[str]:
         "medians of alternating rounds. Martlet's losses are marked **slower** or **worse**."))
     if notes := dict.fromkeys(note for result in results for note in result["notes"]):
         lines += ["", " ".join(notes)]
-    return [*lines, "", f"{runs}. All servers and the load generator share the cores and one disk.", *comparison(results)]
+    return [*lines, "", f"{runs}. All servers and the load generator share the cores and one disk.", *comparison(results), "", *legend(results)]
 
 
 def comparison(results: Sequence[Result]) -> list[str]:
-    """The chart, the table and its legend."""
-    lines = ["", f"![{CHART_TITLE}]({CHART})",
-             *table(["Workload", "Peer", "Requests/s", "Ratio", "Spread", "CPU, µs", "Fixed rate, requests/s", "p99, ms"], 2,
-                    [cells(result) for result in results]), "",
-             "- **Spread** is the lowest and highest ratio of a round. Client-bound means that the load generator used over 90 % of a core.",
+    """The chart and the table."""
+    return ["", f"![{CHART_TITLE}]({CHART})",
+            *table(["Workload", "Peer", "Requests/s", "Ratio", "Spread", "CPU, µs", "Fixed rate, requests/s", "p99, ms"], 2,
+                   [cells(result) for result in results])]
+
+
+def legend(results: Sequence[Result]) -> list[str]:
+    lines = ["- **Spread** is the lowest and highest ratio of a round. Client-bound means that the load generator used over 90 % of a core.",
              "- **CPU** is the busiest node's time per request at peak throughput, without child processes. It limits throughput when each "
              "node has a core of its own.",
              "- **p99** comes from separate rounds at a fixed rate, half of the slower side's peak. Latency counts from each request's "

@@ -1,0 +1,35 @@
+"""The manual's page on how the benchmarks are measured and regenerated."""
+from . import network_report, report
+from .formatting import section
+from .jobs import applications, standalone_port
+from .rounds import Result
+
+PATH = "internals/benchmarks.md"
+PEERS = "Redis 8.8 or later, Valkey and etcd"
+
+REGENERATING = f"""\
+    tools/bench --publish                                  # all but scale and distance, about 15 minutes
+    tools/bench --publish --only scale --only distance     # as root, about 20 minutes
+    tools/bench --publish --only scale-idle-16             # replaces one of those rows
+
+The first command needs {PEERS} on the `PATH`, in that order; conda-forge has all three. `tools/setup --extended` installs the job queues, and
+`--resume` continues an interrupted run. The others need Valkey, a C compiler and the network tools of `tools/partitions`.
+
+Without `--publish`, results are only printed. `MARTLET=PROGRAM` in the environment selects a build, and `tools/bench --help` lists all rows.
+To measure a change, [compare two builds](optimizations.md#measuring-a-change)."""
+
+THROUGHPUT = """\
+- **Durable** rows compare three `sync` nodes with one unreplicated Redis that has `appendfsync always`.
+- **Two threads** are compared with Valkey's two I/O threads.
+- **`PUBLISH`** compares `sync` nodes with a Redis without persistence. A message counts once every subscriber has verified it.
+- **`BRPOP`** has one producer, and is compared with whichever of Redis and Valkey used less CPU time."""
+
+
+def markdown(document: Result) -> str:
+    lines = ["# Benchmark method", "", "How the [benchmarks](../benchmarks.md) are measured. `tools/bench` generates both pages.",
+             *section("Regenerating the results", REGENERATING)]
+    if felt := report.results_of(document, applications.ROWS):
+        lines += section("Applications", "\n".join(applications.legend(felt, "../")))
+    if leading := report.leading_results(document):
+        lines += section("Standalone port", "\n".join(standalone_port.legend(leading)))
+    return "\n".join(lines + section("Throughput", THROUGHPUT) + section(network_report.TITLE, network_report.METHOD)) + "\n"
