@@ -23,6 +23,7 @@ extension RaftGroup {
     /// - Returns: Whether this replica follows that node, and has begun to suspect it.
     package mutating func suspect(_ node: NodeID, now: Moment) -> Bool {
         guard role == .follower, leader?.node == node, earlyElection == nil else { return false }
+        assert(!isAsleep, "the host wakes a group before it suspects the leader")
         if settings.fault == .promiseWaived { promisedUntil = now.boot }
         let rank = configuration.voters.count { $0.node != node && campaignsEarlier($0.replica) }
         let deferral = defersElections ? EarlyElection.deferralMilliseconds : 0

@@ -79,7 +79,7 @@ extension RaftGroup {
         _ follower: Progress, within timeoutCount: Int = 1, now: Moment
     ) -> Bool {
         let window = timeoutCount * settings.electionMilliseconds
-        return follower.lastHeard.advanced(milliseconds: window) >= now.boot
+        return isAsleep || follower.lastHeard.advanced(milliseconds: window) >= now.boot
     }
 }
 

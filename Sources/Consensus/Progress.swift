@@ -19,6 +19,8 @@ struct Progress: Sendable {
     var hindrance = Hindrance.none
     var memoryLeft = Int.max
     var applyBacklog = ApplyBacklog()
+    /// The member's event loop, if its last response offered to sleep.
+    var sleepOffer: UInt8?
     /// The latest heartbeat round that the member answered.
     var answeredRound: UInt64 = 0
     /// For how long after that round the member refuses to vote.
@@ -117,7 +119,7 @@ package struct FollowerProgress: Equatable, Sendable {
     package var next: LogIndex
     package var isLearner: Bool
     package var state: FollowerState
-    /// When its last message of this term came; the start of the leadership before that.
+    /// When its last message of this term came; the start of the leadership before that; the future while the group sleeps.
     package var lastHeard: Instant
     /// As the member last reported it.
     package var hindrance: Hindrance

@@ -36,4 +36,7 @@ package enum RaftEffect: Equatable, Sendable {
     case overruled(by: Member, String)
     /// The configuration in force, which is the latest in the log, committed or not.
     case configurationChanged(Configuration)
+    /// The replica has stopped its heartbeats or its election timer. The peers are its followers, or its leader.
+    case fellAsleep([PeerLoop])
+    case woke
 }

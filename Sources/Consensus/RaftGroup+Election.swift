@@ -116,7 +116,7 @@ extension RaftGroup {
     package mutating func goOn(
         without lost: [NodeID], unusable: [ReplicaID] = [], isPromoted: Bool = false, now: Moment
     ) {
-        guard role != .leader, now.boot >= refusalDeadline else { return }
+        guard role != .leader, hasMissedLeader(for: 0, now: now) else { return }
         let configuration = configuration
         let members = configuration.members.filter {
             !lost.contains($0.node) && !unusable.contains($0.replica)
@@ -136,7 +136,7 @@ extension RaftGroup {
     /// it restarted.
     private func refusesElections(now: Moment) -> Bool {
         let deadline = earlyElection == nil ? refusalDeadline : promisedUntil
-        return role == .leader || (now.boot < deadline && !isSoleVoter)
+        return role == .leader || isAsleep || (now.boot < deadline && !isSoleVoter)
     }
 
     private func isUpToDate(_ request: RaftMessage.VoteRequest) -> Bool {
@@ -146,10 +146,18 @@ extension RaftGroup {
     private func answer(
         _ request: RaftMessage.VoteRequest, isGranted: Bool, now: Moment
     ) -> RaftMessage.VoteResponse {
-        RaftMessage.VoteResponse(
-            isGranted: isGranted, isAmnesiac: isAmnesiac,
-            clock: request.lastTerm > log.lastTerm
-                ? clock.report(toLogOf: request.lastTerm, now: now) : clock.report(now: now))
+        // This replica's estimate has drifted during its sleep, and the candidate has seen later stamps.
+        let hasMissedWaking = hasSleptSinceStamp && request.lastIndex > log.lastIndex
+        let report =
+            if hasMissedWaking {
+                clock.reportSilence(now: now)
+            } else if request.lastTerm > log.lastTerm {
+                clock.report(toLogOf: request.lastTerm, now: now)
+            } else {
+                clock.report(now: now)
+            }
+        return RaftMessage.VoteResponse(
+            isGranted: isGranted, isAmnesiac: isAmnesiac, clock: report)
     }
 
     mutating func receivePreVote(
@@ -246,6 +254,7 @@ extension RaftGroup {
         _ newTerm: Term, leader newLeader: Member?, now: Moment,
         into effects: inout [RaftEffect]
     ) {
+        if isAsleep { endSleep(heardAt: now.boot, now: now, into: &effects) }
         if role == .leader {
             clock.stopLeading(now: now)
             reads.reset()
@@ -274,6 +283,7 @@ extension RaftGroup {
         leader = member
         earlyElection = nil
         postponedElectionCount = 0
+        hasSleptSinceStamp = false
         let reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }
         clock.lead(from: reports, floor: log.lastStamp, now: now)
         ballots = []

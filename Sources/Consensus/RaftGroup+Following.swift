@@ -25,6 +25,8 @@ extension RaftGroup {
             becomeFollower(message.term, leader: message.from, now: now, into: &effects)
             persistNewTerm(into: &effects)
         }
+        if isAsleep { endSleep(heardAt: now.boot, now: now, into: &effects) }
+        hasSleptSinceStamp = false
         // It was only silent: from now on the usual majority counts again.
         if !survivors.isEmpty { survivors = [] }
         resetElectionDeadline(now)
@@ -46,6 +48,7 @@ extension RaftGroup {
             advanceCommit(toward: heartbeat.commitIndex, into: &effects)
             endAmnesiaIfCaughtUp(into: &effects)
             notePeerApplied(message, now: now)
+            if sleeps(after: heartbeat, in: message, into: &effects) { return }
             let body = RaftMessage.Body.heartbeatResponse(
                 round: heartbeat.round, matched: matchedIndex, hindrance: hindrance,
                 memoryLeft: memoryLeft)
@@ -53,6 +56,7 @@ extension RaftGroup {
             response.promiseMilliseconds = UInt16(
                 clamping: min(settings.electionMilliseconds, settings.promiseLimitMilliseconds))
             response.appliedIndex = applyBacklog.appliedIndex
+            response.idleLoop = sleepOffer
             durability.send(response, into: &effects)
         case .preVote, .preVoteResponse, .vote, .voteResponse, .appendAccepted, .appendRejected,
             .heartbeatResponse, .timeoutNow, .readIndexRequest, .readIndexResponse:
@@ -86,6 +90,7 @@ extension RaftGroup {
             if let position = followerPosition(sender) {
                 followers[position].hindrance = hindrance
                 followers[position].memoryLeft = memoryLeft
+                followers[position].sleepOffer = message.idleLoop
                 notePeerApplied(message, now: now)
             }
             receiveHeartbeatResponse(

@@ -268,7 +268,10 @@ extension RaftGroup {
             // The heir may still stand for election in this term. The next one has a lease again.
             return startElection(isTransfer: true, now: now, into: &effects)
         }
-        if now.boot >= heartbeatDue { broadcastHeartbeat(now: now, into: &effects) }
+        if now.boot >= heartbeatDue {
+            if maySleep(now: now) { return orderSleep(now: now, into: &effects) }
+            broadcastHeartbeat(now: now, into: &effects)
+        }
         for position in followers.indices
         where followers[position].state == .snapshot
             && now.boot >= followers[position].snapshotRetry

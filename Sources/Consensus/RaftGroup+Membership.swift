@@ -23,6 +23,7 @@ extension RaftGroup {
         let present = configuration
         var target = Configuration(voters: voters, learners: learners)
         if target == present { return true }
+        wake(heardAt: now.boot, now: now, into: &effects)
         if target.voters != present.voters {
             target = Configuration(voters: voters, outgoing: present.voters, learners: learners)
         }
@@ -94,6 +95,7 @@ extension RaftGroup {
             configuration.voters.contains(where: { $0.replica == target })
         else { return false }
         if let transfer { return transfer.target == target }
+        wake(heardAt: now.boot, now: now, into: &effects)
         transfer = Transfer(
             target: target,
             deadline: now.boot.advanced(milliseconds: settings.electionMilliseconds))

@@ -10,6 +10,7 @@ extension RaftGroup {
     ) -> ReadPermission {
         guard role == .leader else { return .notLeader }
         guard hasCommittedOwnTerm else { return .notReady }
+        if isAsleep, !hasLease(now: now) { endSleep(heardAt: now.boot, now: now, into: &effects) }
         if hasLease(now: now) { return .now }
         let round = reads.awaitNext()
         if reads.awaited.isEmpty { broadcastHeartbeat(now: now, into: &effects) }
@@ -47,7 +48,9 @@ extension RaftGroup {
     }
 
     /// Sends a heartbeat to every follower, which begins a round.
-    mutating func broadcastHeartbeat(now: Moment, into effects: inout [RaftEffect]) {
+    mutating func broadcastHeartbeat(
+        idleLoop: UInt8? = nil, now: Moment, into effects: inout [RaftEffect]
+    ) {
         heartbeatDue = now.boot.advanced(milliseconds: settings.heartbeatMilliseconds)
         let (round, promise) = reads.send(at: now.boot, settings)
         let heartbeat = RaftMessage.Heartbeat(
@@ -56,6 +59,7 @@ extension RaftGroup {
             var request = message(.heartbeat(heartbeat), to: follower.member, term: term)
             request.appliedIndex = applyBacklog.appliedIndex
             request.promiseMilliseconds = promise
+            request.idleLoop = idleLoop
             effects.append(.send(request))
         }
         confirmRounds(now: now, into: &effects)

@@ -123,10 +123,17 @@ package struct RaftGroup: Sendable {
     /// How many more bytes the host may keep in memory, as it says; the largest number: it has no limit. A
     /// follower applies what it gets all the same: the leader must refuse writes before.
     package var memoryLeft = Int.max
+    /// The host's event loop, while the host allows this replica to sleep.
+    package var idleLoop: UInt8?
+    package internal(set) var isAsleep = false
+    /// While the group sleeps, the heartbeat round that ordered it.
+    var sleepRound: UInt64 = 0
+    /// Whether the last stamp that this follower saw came with an order to sleep.
+    var hasSleptSinceStamp = false
     var clock: ShardClock
-    private var lastTick: Instant
+    var lastTick: Instant
     /// The last tick came so late that messages may wait unread.
-    private var wasLate = false
+    var wasLate = false
     private var announced: Announcement
 
     /// - Parameters:
@@ -197,8 +204,10 @@ package struct RaftGroup: Sendable {
     package var isTransferring: Bool { transfer != nil }
     package var isAmnesiac: Bool { amnesia != nil }
     package var hasCommittedOwnTerm: Bool { role == .leader && commitIndex >= readFloor }
-    /// An election timeout after a leader was last heard.
-    package var leaderMissedAt: Instant { refusalDeadline }
+    /// Whether no leader has been heard for an election timeout and `milliseconds` more.
+    package func hasMissedLeader(for milliseconds: Int, now: Moment) -> Bool {
+        !isAsleep && now.boot >= refusalDeadline.advanced(milliseconds: milliseconds)
+    }
     /// Whether a configuration is not committed yet, or joint.
     package var isChangingConfiguration: Bool {
         configuration.isJoint || configurations.latestIndex > commitIndex
@@ -213,7 +222,8 @@ package struct RaftGroup: Sendable {
             FollowerProgress(
                 member: follower.member, match: follower.match, next: follower.next,
                 isLearner: !configuration.hasVote(follower.member.replica), state: follower.state,
-                lastHeard: follower.lastHeard, hindrance: follower.hindrance,
+                lastHeard: isAsleep ? .distantFuture : follower.lastHeard,
+                hindrance: follower.hindrance,
                 hasApplyBacklog: follower.applyBacklog.isLong)
         }
     }
@@ -237,8 +247,9 @@ package struct RaftGroup: Sendable {
 
     // MARK: Inputs
 
-    /// Lets time pass: called about every 10 ms.
+    /// Lets time pass: called about every 10 ms, or every second while the group sleeps.
     package mutating func tick(now: Moment, into effects: inout [RaftEffect]) {
+        if isAsleep { return tickAsleep(now: now, into: &effects) }
         let isLate = now.boot.milliseconds(since: lastTick) > settings.electionMilliseconds / 2
         // A host that is always late gets no extra time.
         let hasStalled = isLate && !wasLate
@@ -271,6 +282,10 @@ package struct RaftGroup: Sendable {
             message.from.replica != replica
         else { return }
         member = message.to
+        if isAsleep {
+            if predatesSleep(message) { return }
+            if role == .leader { wake(heardAt: now.boot, now: now, into: &effects) }
+        }
         switch message.body {
         case .preVote(let request):
             receivePreVote(request, from: message, now: now, into: &effects)
@@ -304,6 +319,7 @@ package struct RaftGroup: Sendable {
             uncommittedByteCount == 0
                 || uncommittedByteCount + payload.count <= settings.maxUncommittedByteCount
         else { return nil }
+        if isAsleep { wake(heardAt: now.boot, now: now, into: &effects) }
         let index = appendOwn(.command, payload, now: now, into: &effects)
         announce(into: &effects)
         return index

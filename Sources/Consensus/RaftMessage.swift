@@ -7,6 +7,8 @@ package struct RaftMessage: Equatable, Sendable {
     /// most that the follower grants, and the smaller one binds. 0 if the sender doesn't
     /// state it: it follows the body, and only in messages that are sent with their length.
     package var promiseMilliseconds: UInt16 = 0
+    /// The sender's event loop, in a heartbeat that orders the follower to sleep and in a response that offers to. It follows the applied index.
+    package var idleLoop: UInt8?
     /// In a heartbeat and its response: how far the sender has applied the log. It follows the promise; zero if it isn't stated.
     package var appliedIndex = LogIndex.zero
     package var from: Member

@@ -59,4 +59,6 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
     case leaseIgnoresPromises = 8
     /// A follower whose leader refuses connections votes before its promise has ended.
     case promiseWaived = 9
+    /// A leader that wakes takes its lease for renewed.
+    case wakingRenewsLease = 10
 }

@@ -25,6 +25,8 @@ struct ReadRounds: Sendable {
     private(set) var isNextAwaited = false
     private var sent: Deque<Sent> = []
     private var promises = PromiseRequests()
+    /// The last round before a pause. The next renewal of the lease says nothing about the network.
+    private var pausedRound: UInt64?
 
     /// Called when a leadership begins or ends. Skips the number that was promised to reads which are now
     /// dropped.
@@ -53,6 +55,12 @@ struct ReadRounds: Sendable {
         return (latest, promise.requested)
     }
 
+    /// No rounds follow for a while.
+    mutating func pause() { pausedRound = latest }
+
+    /// For ``RaftFault/wakingRenewsLease``.
+    mutating func forgeConfirmation(at instant: Instant) { confirmedSent = instant }
+
     /// Promises the next round to a read.
     mutating func awaitNext() -> UInt64 {
         isNextAwaited = true
@@ -65,7 +73,11 @@ struct ReadRounds: Sendable {
     mutating func confirm(_ round: UInt64, now: Instant) -> Bool {
         guard round > confirmed else { return false }
         confirmed = round
-        if let confirmedSent { promises.renewed(leaseFrom: confirmedSent, now: now) }
+        if let confirmedSent, pausedRound == nil {
+            promises.renewed(leaseFrom: confirmedSent, now: now)
+        }
+        // A late response to a round from before the pause doesn't end it.
+        if let pausedRound, round > pausedRound { self.pausedRound = nil }
         while let first = sent.first, first.round <= round {
             confirmedSent = first.instant
             confirmedPromiseMilliseconds = first.promiseMilliseconds

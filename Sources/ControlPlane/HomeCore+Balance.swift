@@ -47,7 +47,9 @@ extension HomeCore {
     /// Moves a few leaders, once nothing has changed for a while. Each move is a change, after which the wait
     /// begins again.
     mutating func balanceLeaders(now: Instant, into effects: inout [HomeEffect]) {
-        guard directory.isFormed, drain == nil, growthSettings.isBalancing else { return }
+        guard directory.isFormed, drain == nil, now >= proposals.leadersRestUntil,
+            growthSettings.isBalancing
+        else { return }
         let leaders = freshLeaders(now: now)
         let alive = nodesFitToLead(now: now)
         guard leaders == balance.leaders, alive == balance.aliveNodes,
@@ -62,11 +64,12 @@ extension HomeCore {
         guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
         let moves = Placement.leaderMoves(
             directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
-            policy: leaderPolicy,
-            limit: max(settings.maxMoveCount, alive.count / 4)
+            policy: leaderPolicy, loopCounts: loopCounts,
+            limit: max(settings.maxMoveCount, alive.count / 4, leaders.count / 32)
         )
         .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
         balance.calmSince = now
+        if moves.isEmpty { proposals.leadersRestUntil = endOfRest(from: now) }
         for move in moves {
             effects.append(
                 .log(
@@ -97,6 +100,7 @@ extension HomeCore {
         case .clients: reason(following: move.shard)
         case .distance: "because it is nearer to the other replicas"
         case .load: "to rebalance load"
+        case .loops: "so that more event loops lead a shard"
         }
     }
 
@@ -178,14 +182,11 @@ extension HomeCore {
     /// Measures how long the other nodes take to answer, and tells them, as well as how long this node's disk takes. If
     /// this node is the slow one, it hands over what it leads to others that are fit.
     mutating func watchDelays(now: Instant, into effects: inout [HomeEffect]) {
-        let present = links.map(\.node).filter { node in
-            !isOutdated(node) && gossip.member(node).map { $0.status <= .suspect } ?? false
-        }
-        for question in slowNodes.questions(to: neighbours(among: present), now: now) {
+        for question in slowNodes.questions(to: probedPeers, now: now) {
             send(.question(question.number), to: question.node, into: &effects)
         }
         guard now >= nextComparisonAt else { return }
-        nextComparisonAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        nextComparisonAt = now.next(multipleOf: settings.reportMilliseconds)
         watchDistances(now: now, into: &effects)
         let disk = diskDelays.values.max() ?? 0
         let delays = slowNodes.measured + [NodeDelay(node: nodeID, milliseconds: disk)]
@@ -201,7 +202,7 @@ extension HomeCore {
             delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
             progress: progress,
             refused: refusedNodes(now: now), isCopy: isOnCopyProbation)
-        for link in links { send(condition, to: link.node, into: &effects) }
+        broadcast(condition, into: &effects)
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes
         let lines = compared.compare(now: now) { label($0) }
@@ -211,21 +212,6 @@ extension HomeCore {
         }
         guard slowLead.isToEnd(isSlow: isSlow, now: now), drain == nil else { return }
         handOver(to: nodesFitToLead(now: now), into: &effects)
-    }
-
-    /// The peers to probe: in a large cluster only those that share a shard with this node, and two on each side by ID.
-    private func neighbours(among peers: [NodeID]) -> [NodeID] {
-        guard peers.count > 8, let own = directory.nodes.index(of: nodeID) else { return peers }
-        let nodes = directory.nodes.keys
-        var isNeighbour = SortedMap<NodeID, Bool>()
-        for offset in -2...2 {
-            isNeighbour[nodes[(own + offset + 2 * nodes.count) % nodes.count]] = true
-        }
-        for group in ownReports.keys {
-            guard let shard = directory.shards[group] else { continue }
-            for member in shard.replicas + shard.coming { isNeighbour[member.node] = true }
-        }
-        return peers.filter { isNeighbour[$0] != nil }
     }
 
     /// Reports this node's round trips to its peers, and tells the event loops what follows from them.

@@ -18,6 +18,9 @@ struct DirectoryProposals: Sendable {
     var movesAt: Instant?
     var levelsAt: Instant?
     var plannedAt: Instant?
+    /// The planners rest until then, because they have found nothing to move. A change of the metadata ends that.
+    var replicasRestUntil = Instant.zero
+    var leadersRestUntil = Instant.zero
     var sentinelAt: Instant?
     var replicaPortAt: Instant?
     var masterAt: Instant?
@@ -72,6 +75,11 @@ extension HomeCore {
 
     func propose(_ command: DirectoryCommand, into effects: inout [HomeEffect]) {
         effects.append(.post(.proposeDirectory(command), to: .loop(0)))
+    }
+
+    /// The end of a planner's rest. Planning takes time in proportion to the shards, and so does the rest.
+    func endOfRest(from now: Instant) -> Instant {
+        now.advanced(milliseconds: 10 * max(0, directory.shards.count - 64))
     }
 
     /// Whether what was proposed at `last` should be proposed, or proposed again.

@@ -85,6 +85,13 @@ extension HomeCore {
 
     // MARK: Facts
 
+    /// The event loops of each node that has reported them.
+    var loopCounts: SortedMap<NodeID, Int> {
+        var counts = SortedMap<NodeID, Int>()
+        for node in directory.nodes.keys { counts[node] = activities[node]?.activity.loopCount }
+        return counts
+    }
+
     /// All that is to move, as far as this node knows.
     func balancePlan(now: Instant) -> BalancePlan {
         var facts = BalanceFacts()
@@ -93,6 +100,9 @@ extension HomeCore {
         facts.leastByteCount = settings.leastShardByteCount
         facts.resting = growth.arrivals.keys
         facts.shardsPerNode = growthSettings.shardsPerNode
+        let counts = loopCounts
+        let loops = directory.nodes.keys.map { counts[$0] ?? 1 }.sorted()
+        facts.loopCount = loops.isEmpty ? 1 : loops[(loops.count - 1) / 2]
         facts.isSplitting = directory.splits.values.contains {
             !growth.takesLong($0.child, now: now)
         }
@@ -171,10 +181,14 @@ extension HomeCore {
 
     mutating func balanceCopies(now: Instant, into effects: inout [HomeEffect]) {
         guard directory.isFormed, isDirectoryCurrent, isDue(proposals.plannedAt, now: now),
-            let status = ledDirectory, status.appliedIndex == status.lastIndex
+            now >= proposals.replicasRestUntil, let status = ledDirectory,
+            status.appliedIndex == status.lastIndex
         else { return }
         proposals.plannedAt = now
         let plan = balancePlan(now: now)
+        if plan.moves.isEmpty, plan.splits.isEmpty, plan.cancelled.isEmpty {
+            proposals.replicasRestUntil = endOfRest(from: now)
+        }
         for (shard, coming) in plan.cancelled {
             effects.append(
                 .log(
@@ -205,6 +219,7 @@ extension HomeCore {
         let reason =
             switch split.reason {
             case .count: "there are too few shards for the nodes (cluster.shards-per-node)"
+            case .loops: "there are too few shards for the event loops (node.loops)"
             case .size:
                 "it is too large, with \((leaderReports[split.shard]?.status.byteCount ?? 0) >> 20) MB (cluster.split-size)"
             case .heat: "it gets too many requests (cluster.split-requests)"

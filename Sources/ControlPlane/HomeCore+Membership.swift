@@ -8,6 +8,7 @@ extension HomeCore {
     mutating func carryOut(
         _ steps: [FoundingEffect], now: Moment, into effects: inout [HomeEffect]
     ) {
+        if !steps.isEmpty { nextSurveyAt = .zero }
         for step in steps {
             switch step {
             case .send(let message, let address):
@@ -73,7 +74,9 @@ extension HomeCore {
             case .datagram(let address, let bytes):
                 send(.gossip, bytes, to: address, into: &effects)
             case .stream(let node, let bytes): send(.gossip(bytes), to: node, into: &effects)
-            case .memberChanged(let member): logChange(of: member, into: &effects)
+            case .memberChanged(let member):
+                logChange(of: member, into: &effects)
+                nextSurveyAt = .zero
             case .hintChanged(let hint): hints.append(hint)
             case .epochSeen(let epoch, let node):
                 effects.append(
@@ -113,8 +116,35 @@ extension HomeCore {
         }
     }
 
+    /// Does the work that looks at every node: after a change of membership, and otherwise once a second.
+    mutating func surveyPeers(now: Instant, into effects: inout [HomeEffect]) {
+        guard now >= nextSurveyAt else { return }
+        nextSurveyAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        updateLinks(into: &effects)
+        tellAbsences(now: now, into: &effects)
+        let present = links.map(\.node).filter { node in
+            !isOutdated(node) && gossip.member(node).map { $0.status <= .suspect } ?? false
+        }
+        probedPeers = neighbours(among: present)
+    }
+
+    /// The peers to probe: in a large cluster only those that share a shard with this node, and two on each side by ID.
+    private func neighbours(among peers: [NodeID]) -> [NodeID] {
+        guard peers.count > 8, let own = directory.nodes.index(of: nodeID) else { return peers }
+        let nodes = directory.nodes.keys
+        var isNeighbour = SortedMap<NodeID, Bool>()
+        for offset in -2...2 {
+            isNeighbour[nodes[(own + offset + 2 * nodes.count) % nodes.count]] = true
+        }
+        for group in ownReports.keys {
+            guard let shard = directory.shards[group] else { continue }
+            for member in shard.replicas + shard.coming { isNeighbour[member.node] = true }
+        }
+        return peers.filter { isNeighbour[$0] != nil }
+    }
+
     /// Tells the loops which nodes don't answer, for `CLUSTER NODES`: clients would wait for each of them.
-    mutating func tellAbsences(now: Instant, into effects: inout [HomeEffect]) {
+    private mutating func tellAbsences(now: Instant, into effects: inout [HomeEffect]) {
         let knowsAll = now.milliseconds(since: startedAt) >= Self.introductionMilliseconds
         let absent = directory.nodes.keys.filter { node in
             switch healthByGossip(of: node) {

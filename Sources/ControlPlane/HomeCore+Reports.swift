@@ -39,7 +39,7 @@ extension HomeCore {
         }
         if hasNews { nextReportAt = now }
         // Nodes without a replica hold their clients' requests until they learn the winner.
-        for link in links where !won.isEmpty { send(.reports(won), to: link.node, into: &effects) }
+        if !won.isEmpty { broadcast(.reports(won), into: &effects) }
     }
 
     /// Whether a replica of this node is no member of its shard any more. The directory's word isn't enough: a plan may be
@@ -74,6 +74,7 @@ extension HomeCore {
             if offer(hint) { hints.append(hint) }
         }
         if !hints.isEmpty { post(toEachLoop: .leaderHints(hints), into: &effects) }
+        if isCutOff { watchIsolation(now: now, into: &effects) }
     }
 
     private mutating func adopt(_ status: GroupStatus, from node: NodeID, now: Instant) {
@@ -96,7 +97,7 @@ extension HomeCore {
     /// the replicas of one have changed.
     mutating func sendReports(now: Instant, into effects: inout [HomeEffect]) {
         guard now >= nextReportAt else { return }
-        nextReportAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        nextReportAt = now.next(multipleOf: settings.reportMilliseconds)
         for link in links where directory.removedNodes.contains(link.node) {
             send(.removed, to: link.node, into: &effects)
         }
@@ -104,7 +105,8 @@ extension HomeCore {
         renewLoopPorts(now: now, into: &effects)
         let reports = ledReports
         guard !reports.isEmpty else { return }
-        for link in links { send(.reports(reports), to: link.node, into: &effects) }
+        let abbreviation = repeatedReports.abbreviate(reports)
+        broadcast(.reports(reports), abbreviation: abbreviation, into: &effects)
     }
 
     // MARK: What the nodes do for clients
@@ -120,12 +122,13 @@ extension HomeCore {
         guard loop == 0 else { return }
         var activity = NodeActivity(loopActivities, folder: folder)
         activity.credentials = credentials
+        activity.loopCount = settings.loopCount
         for index in loopActivities.indices { loopActivities[index].slowCommands = [] }
         note(activity, of: nodeID, now: now)
         if !proxyTraffic.proxies(now: now).isEmpty {
             history.add(ofProxies: proxyTraffic.total(now: now), now: now)
         }
-        for link in links { send(.activity(activity), to: link.node, into: &effects) }
+        broadcast(.activity(activity), into: &effects)
     }
 
     mutating func note(_ activity: NodeActivity, of node: NodeID, now: Instant) {

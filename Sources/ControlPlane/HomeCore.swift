@@ -32,6 +32,7 @@ package struct HomeCore: ~Copyable {
     var ownReports = SortedMap<GroupID, OwnReport>()
     /// What the leader of each group said last, on whichever node it is.
     var leaderReports = SortedMap<GroupID, LeaderReport>()
+    var repeatedReports = RepeatedReports()
     /// How this node's replicas follow their leaders.
     var progresses = SortedMap<GroupID, ReplicaProgress>()
     /// The registrations that this node was asked for while it leads group 0.
@@ -73,6 +74,12 @@ package struct HomeCore: ~Copyable {
     /// Set by the shell while it warns that the data directory is a copy which has not caught up.
     package var isOnCopyProbation = false
     var nextComparisonAt: Instant
+    /// When the links, the absent nodes and ``probedPeers`` are worked out again; zero after a change of membership.
+    var nextSurveyAt = Instant.zero
+    /// The peers whose delays this node measures.
+    var probedPeers: [NodeID] = []
+    /// When a tick next does the duties of the metadata leader, which events do too.
+    private var nextLeadAt = Instant.zero
     /// Where this node keeps links to.
     var links: [PeerLink] = []
     /// The highest apply level that each other node and this one both know, by the last link to it.
@@ -208,22 +215,24 @@ package struct HomeCore: ~Copyable {
         var news: [GossipEffect] = []
         gossip.tick(now: now.boot, into: &news)
         carryOut(news, into: &effects)
+        surveyPeers(now: now.boot, into: &effects)
         sendReports(now: now.boot, into: &effects)
         watchDelays(now: now.boot, into: &effects)
         watchGrowth(now: now.boot, into: &effects)
         registerSelf(now: now.boot, into: &effects)
         reportQuarantines(now: now.boot, into: &effects)
-        leadDirectory(now: now.boot, into: &effects)
+        if now.boot >= nextLeadAt || !directory.isFormed {
+            nextLeadAt = now.boot.advanced(milliseconds: settings.retryMilliseconds / 2)
+            leadDirectory(now: now.boot, into: &effects)
+        }
         continueParameterChanges(now: now.boot, into: &effects)
         announceCurrentUsers(into: &effects)
         continueDraining(now: now.boot, into: &effects)
         continueLeaving(now: now.boot, into: &effects)
-        tellAbsences(now: now.boot, into: &effects)
         watchIsolation(now: now.boot, into: &effects)
         watchMaster(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
-        updateLinks(into: &effects)
     }
 
     /// The oldest ``HomeEffect/persistIdentity(_:)`` is durable.
@@ -252,6 +261,7 @@ package struct HomeCore: ~Copyable {
             var news: [GossipEffect] = []
             gossip.receive(datagram: plain, from: source, now: now.boot, into: &news)
             carryOut(news, into: &effects)
+            if nextSurveyAt > .zero { return }
         case .founding:
             do throws(DecodingFailure) {
                 let message = try FoundingMessage(decoding: plain)
@@ -294,8 +304,14 @@ package struct HomeCore: ~Copyable {
         case .transferLeadership(let group, let successor):
             moveLeader(of: group, to: successor, into: &effects)
         case .reports(let reports):
+            repeatedReports.note(reports, body: body, from: node)
             receiveReports(reports, from: node, now: now.boot, into: &effects)
-            if isCutOff { watchIsolation(now: now.boot, into: &effects) }
+        case .sameReports(let checksum):
+            guard let reports = repeatedReports.reports(withChecksum: checksum, from: node) else {
+                return send(.reportsWanted, to: node, into: &effects)
+            }
+            receiveReports(reports, from: node, now: now.boot, into: &effects)
+        case .reportsWanted: send(.reports(ledReports), to: node, into: &effects)
         case .quarantined(let replicas):
             take(replicas, from: node, now: now.boot, into: &effects)
         case .currentReplica(let group, let replica, let configuration):
@@ -341,6 +357,9 @@ package struct HomeCore: ~Copyable {
             let former = directory
             directory = state
             acknowledgeChanges(since: former, into: &effects)
+            (proposals.replicasRestUntil, proposals.leadersRestUntil) = (.zero, .zero)
+            repeatedReports.forget(state.removedNodes)
+            nextSurveyAt = .zero
             followMaster(into: &effects)
             if state.nodes[nodeID] != nil {
                 growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
@@ -406,6 +425,7 @@ package struct HomeCore: ~Copyable {
     ) {
         peerLevels[node] = applyLevel
         isLetIn = true
+        nextSurveyAt = .zero
         distanceWatch.reportSoon()
         // It may have started again, with other settings.
         learn(loopPorts: [], of: node, now: now.boot, into: &effects)
@@ -420,6 +440,20 @@ package struct HomeCore: ~Copyable {
     func send(_ message: HomeMessage, to node: NodeID, into effects: inout [HomeEffect]) {
         let body = message.encode(for: peerLevels[node] ?? ApplyLevel.first)
         effects.append(.frame(to: node, PeerFrame(type: .home, body: body)))
+    }
+
+    /// Sends a message over every link, and encodes it once per level. Peers that understand an `abbreviation` get that.
+    func broadcast(
+        _ message: HomeMessage, abbreviation: HomeMessage? = nil, into effects: inout [HomeEffect]
+    ) {
+        var frames = SortedMap<UInt16, PeerFrame>()
+        for link in links {
+            let level = peerLevels[link.node] ?? ApplyLevel.first
+            let chosen = level >= ApplyLevel.idleShards ? abbreviation ?? message : message
+            let frame = frames[level] ?? PeerFrame(type: .home, body: chosen.encode(for: level))
+            frames[level] = frame
+            effects.append(.frame(to: link.node, frame))
+        }
     }
 
     mutating func send(

@@ -49,6 +49,10 @@ package enum HomeMessage: Equatable, Sendable {
     case labels(NodeLabels)
     /// The sender's round trips to its peers, in milliseconds. Needs ``ApplyLevel/proximity``.
     case distances(SortedMap<NodeID, Int>)
+    /// Stands for the sender's last `reports`, by the checksum of that message. Needs ``ApplyLevel/idleShards``.
+    case sameReports(UInt32)
+    /// The answer to that if the receiver doesn't have them.
+    case reportsWanted
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -72,6 +76,8 @@ package enum HomeMessage: Equatable, Sendable {
         case masterHeartbeat = 32
         case labels = 48
         case distances = 49
+        case sameReports = 50
+        case reportsWanted = 51
     }
 
     /// `level`: the highest that the receiver and this node both know.
@@ -115,6 +121,10 @@ package enum HomeMessage: Equatable, Sendable {
             bytes.append(Kind.propose.rawValue)
             bytes += command.encode()
         case .removed: bytes.append(Kind.removed.rawValue)
+        case .sameReports(let checksum):
+            bytes.append(Kind.sameReports.rawValue)
+            bytes.append(littleEndian: checksum)
+        case .reportsWanted: bytes.append(Kind.reportsWanted.rawValue)
         case .masterHeartbeat: bytes.append(Kind.masterHeartbeat.rawValue)
         case .labels(let labels):
             bytes.append(Kind.labels.rawValue)
@@ -226,6 +236,8 @@ package enum HomeMessage: Equatable, Sendable {
             let payload = try reader.readBytes(reader.remainingByteCount, "directory command")
             self = .propose(try DirectoryCommand(decoding: payload))
         case .removed: self = .removed
+        case .sameReports: self = .sameReports(try reader.read(UInt32.self, "checksum"))
+        case .reportsWanted: self = .reportsWanted
         case .masterHeartbeat: self = .masterHeartbeat
         case .labels: self = .labels(try NodeLabels(reading: &reader))
         case .distances:

@@ -45,7 +45,7 @@ package struct HomeSettings: Sendable {
     package var behindMilliseconds = 5_000
     /// How long leaders and live nodes must have stayed the same before leaders are moved.
     package var calmMilliseconds = 2_000
-    /// How many leaders are moved at a time; in a large cluster, one for each four nodes.
+    /// How many leaders are moved at a time; in a large cluster, one for each four nodes or 32 shards.
     package var maxMoveCount = 2
     /// A follower that is this many entries behind its leader doesn't take over.
     package var maxMoveLag = 1_024

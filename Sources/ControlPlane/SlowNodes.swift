@@ -76,7 +76,7 @@ struct SlowNodes: Sendable {
                 peer.question = nil
                 if !isLate { peer.add(waited) }
             }
-            if peer.question == nil, waited >= intervalMilliseconds {
+            if peer.question == nil, now >= peer.askedAt.next(multipleOf: intervalMilliseconds) {
                 lastQuestion += 1
                 peer.question = lastQuestion
                 peer.askedAt = now

@@ -46,6 +46,8 @@ package struct LoopSettings: Sendable {
     package var snapshotSliceByteCount = 64 << 10
     /// How often the states of a shard's replicas are compared; 0 for never.
     package var stateCheckMilliseconds: Int
+    /// How long a shard must be unused before it sleeps, if its replicas are near each other; `nil`: it never does.
+    package var idleMilliseconds: Int?
     /// Whether clients may use `DEBUG`.
     package var allowsDebug: Bool
     /// How many commands one turn may apply, for all shards together, so that heartbeats are not delayed; 256
@@ -99,6 +101,8 @@ package struct LoopSettings: Sendable {
     /// A bug planted to see the simulator find it; never set outside it.
     package var fault: NodeFault?
 
+    package static let standardIdleMilliseconds = 2_000
+
     /// Derives one event loop's settings from the node's. The properties set here have no initial value, so that none is forgotten.
     package init(nodeID: NodeID, _ node: NodeSettings, loopCount: Int) {
         self.nodeID = nodeID
@@ -118,17 +122,20 @@ package struct LoopSettings: Sendable {
         founderCount = node.cluster.seeds.count
         plainDatabaseZero = node.cluster.plainDatabaseZero
         stateCheckMilliseconds = node.stateCheckMilliseconds
+        // The archive's recovery window advances with the heartbeats.
+        idleMilliseconds = journal.isArchived ? nil : Self.standardIdleMilliseconds
         allowsDebug = node.allowsDebug
         password = node.passwordBytes
         unlocksDefaultUser = node.unlocksDefaultUser
         scaleLeaderWaits(electionMilliseconds: node.electionMilliseconds)
     }
 
-    /// The defaults without state checks, for an event loop outside a running node.
+    /// The defaults without state checks and sleep, for an event loop outside a running node.
     package init(nodeID: NodeID, journal: JournalSettings) {
         self.init(nodeID: nodeID, .standard, loopCount: 1)
         self.journal = journal
         stateCheckMilliseconds = 0
+        idleMilliseconds = nil
     }
 
     /// Lets requests outlast an election with one split vote: each round takes up to two timeouts.

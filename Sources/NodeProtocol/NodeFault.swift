@@ -188,4 +188,6 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case freshnessUnapplied
     /// A stale read may predate its connection's own write.
     case staleReadMissesOwnWrite
+    /// Sleeping shards don't wake when their peer falls silent.
+    case sleepsThroughSilence
 }

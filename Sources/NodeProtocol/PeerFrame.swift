@@ -20,6 +20,8 @@ package enum FrameType: UInt8, Sendable {
     case memory = 9
     /// A ``PeerQuery`` or its answer, between releases that know level 13.
     case query = 10
+    /// A ``SharedHeartbeat``, from level 15 on.
+    case sharedHeartbeat = 11
 }
 
 /// Which of the two links of a pair of nodes a frame takes.

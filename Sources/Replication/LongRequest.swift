@@ -147,7 +147,7 @@ extension Replicas {
 
     /// Has the replicas forget the parts of a request that was given up.
     mutating func dropUnusedParts(now: Moment, using services: inout LoopServices) {
-        for shard in shards.indices
+        for shard in roster.due
         where shards[shard].machine?.requestInParts.isEmpty == false && shards[shard].isLeader {
             guard shards[shard].longRequest == nil, !shards[shard].open.hasPart,
                 partCountUnderWay(of: shard) == 0, !isPartlyApplied(shard),

@@ -60,7 +60,7 @@ extension Replicas {
     }
 
     mutating func tickAudiences(now: Moment, using services: inout LoopServices) {
-        for shard in shards.indices {
+        for shard in roster.due(orAll: hasAudience) {
             let local = shards[shard].local
             if local.audience.needsTick {
                 local.audience.tick(isLeader: shards[shard].isLeader, now: now.boot)
@@ -170,7 +170,7 @@ extension Replicas {
 
     /// Logs the removal of relayed messages.
     mutating func trimOutboxes(now: Moment, using services: inout LoopServices) {
-        for shard in shards.indices where shards[shard].isLeader {
+        for shard in roster.due where shards[shard].isLeader {
             guard shards[shard].machine?.outbox.byteCount != 0, !shards[shard].isHalted,
                 !isSplitting(shard), !shards[shard].raft.lacksRoom(now: now),
                 let number = shards[shard].local.outboxProgress.takeRemoval(now: now.boot)

@@ -24,12 +24,12 @@ extension Replicas {
 
     private var hasBackgroundWork: Bool {
         canContinueSnapshot || snapshots.loader.decodableGroup != nil
-            || shards.indices.contains { hasBackgroundWork(of: $0) }
+            || roster.due.contains { hasBackgroundWork(of: $0) }
             || defragmentingShard != nil
     }
 
     private var defragmentingShard: ShardIndex? {
-        shards.indices.first { shards[$0].machine?.isDefragmenting == true }
+        roster.due.first { shards[$0].machine?.isDefragmenting == true }
     }
 
     func hasBackgroundWork(of index: ShardIndex) -> Bool {
@@ -44,7 +44,7 @@ extension Replicas {
         if hasFailed { return }
         continueSnapshot(using: &services)
         continueStateCheck(using: &services)
-        if let index = shards.indices.first(where: { shards[$0].machine?.hasGarbage == true }) {
+        if let index = roster.due.first(where: { shards[$0].machine?.hasGarbage == true }) {
             shards[index].ownedMachine.freeSome(limit: freedAtOnceCount)
         } else if let index = defragmentingShard {
             shards[index].ownedMachine.defragment(limit: freedAtOnceCount)

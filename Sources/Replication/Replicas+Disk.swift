@@ -114,10 +114,11 @@ extension Replicas {
     /// use memory that is in the processor's cache. The other shards drop some once all together hold too
     /// much, and only those that hold more than their share.
     mutating func trimCache(using services: inout LoopServices) {
+        guard !roster.due.isEmpty else { return }
         let limit = services.settings.limits.entryCacheByteCount
         let total = shards.indices.reduce(0) { $0 + shards[$1].heldByteCount }
         let share = limit / max(1, shardIndexes.count)
-        for index in shards.indices where shards[index].heldByteCount > 0 {
+        for index in roster.due(orAll: total > limit) where shards[index].heldByteCount > 0 {
             if shards[index].raft.configuration.hasOneMember {
                 dropEntries(of: index, downTo: 0)
             } else if total > limit, shards[index].heldByteCount > share {
@@ -145,7 +146,8 @@ extension Replicas {
         else { return }
         lastRetentionAt = now.boot
         var plan = RetentionPlan(now: now.boot)
-        for index in shards.indices where !shards[index].isRetired {
+        // A dormant shard's followers have its whole log.
+        for index in roster.due where !shards[index].isRetired {
             let first =
                 journal.firstStoredIndex(of: shards[index].group) ?? shards[index].raft.firstIndex
             shards[index].raft.storedEntriesLost(through: first.previous)

@@ -121,7 +121,7 @@ extension Replicas {
     /// disks work.
     private mutating func updateHindrance(now: Moment, using services: inout LoopServices) {
         let hindrance = hindrance
-        for index in shards.indices where !shards[index].isRetired {
+        for index in roster.due where !shards[index].isRetired {
             let hindrance =
                 hindrance == .none && shards[index].isHalted ? Hindrance.halted : hindrance
             guard shards[index].raft.hindrance != hindrance else { continue }
@@ -131,7 +131,7 @@ extension Replicas {
             diskWatch.nextHandoverAt = now.boot
         }
         guard now.boot >= diskWatch.nextHandoverAt, journal.isOpen,
-            shards.indices.contains(where: { shards[$0].raft.hindrance != .none })
+            roster.due.contains(where: { shards[$0].raft.hindrance != .none })
         else { return }
         diskWatch.nextHandoverAt = now.boot.advanced(milliseconds: handoverMilliseconds)
         for index in shards.indices

@@ -12,6 +12,7 @@ extension Replicas {
 
     /// Prepares early elections in the groups that `node` leads, because it refuses connections.
     package mutating func suspect(_ node: NodeID, now: Moment, using services: inout LoopServices) {
+        for alarm in sharedHeartbeats.alarms(for: node) { raise(alarm, now: now, using: &services) }
         var count = 0
         for index in shards.indices where !shards[index].isRetired {
             if shards[index].raft.suspect(node, now: now) { count += 1 }

@@ -77,7 +77,7 @@ extension Replicas {
 
     /// Answers requests that have waited too long for their fate to be decided, or for a leader to be known.
     package mutating func failOverdue(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices {
+        for index in roster.due {
             while let oldest = shards[index].oldestProposed,
                 now.boot.milliseconds(since: oldest.proposedAt)
                     >= services.settings.unknownMilliseconds,

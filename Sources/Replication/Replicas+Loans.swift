@@ -208,7 +208,7 @@ extension Replicas {
     {
         services.statistics.busyShards = 0
         var busy: [GroupID] = []
-        for index in shards.indices where !shards[index].local.pacing.isIdle {
+        for index in roster.due where !shards[index].local.pacing.isIdle {
             busy.append(shards[index].group)
             if let loan = shards[index].loan {
                 services.statistics.busyShards += 1

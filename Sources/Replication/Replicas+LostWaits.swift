@@ -48,7 +48,7 @@ extension Replicas {
 
     /// Ends the waits of reads on a shard that isn't led here any more.
     mutating func dropWaitingReads(now: Moment, using services: inout LoopServices) {
-        for shard in shards.indices
+        for shard in roster.due
         where !shards[shard].local.waitingReads.isEmpty && !shards[shard].isLeader {
             dropWaitingReads(of: shard, outside: ServedSlots(), now: now, using: &services)
             shards[shard].local.waitingReads.removeAll()

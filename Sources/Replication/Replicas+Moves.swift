@@ -12,7 +12,7 @@ extension Replicas {
         guard elapsed >= moveIntervalMilliseconds else { return }
         lastMoveAt = now.boot
         if awaitsChildren { followDirectory(now: now, using: &services) }
-        for index in shards.indices where shards[index].isLeader {
+        for index in roster.due where shards[index].isLeader {
             splits.sampleLoad(of: index, shards[index].machine, milliseconds: elapsed)
             guard let next = nextConfiguration(of: index, now: now, using: &services) else {
                 continue

@@ -125,6 +125,7 @@ extension Replicas {
         if shard.appliedIndex > .zero { shard.forgetHistory() }
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
+        roster.add(shards.lastIndex)
     }
 
     /// Hosts a replica that did not exist here before.
@@ -185,6 +186,7 @@ extension Replicas {
     package mutating func followDirectory(now: Moment, using services: inout LoopServices) {
         let (state, node) = (services.cluster.directory, services.settings.nodeID)
         awaitsChildren = false
+        roster.sweepSoon()
         for (group, record) in state.shards {
             guard let replica = record.replica(on: node) else { continue }
             let isFirst = group.isChild && record.founders.contains { $0.replica == replica }
@@ -323,9 +325,10 @@ extension Replicas {
 
     /// Proposes the removal of keys whose deadline has passed, where there are any.
     mutating func proposeExpiry(now: Moment, using services: inout LoopServices) {
-        guard now.boot.milliseconds(since: lastExpiryAt) >= 100 else { return }
+        // Every 100 ms, also if a tick comes a little early.
+        guard now.boot.milliseconds(since: lastExpiryAt) >= 95 else { return }
         lastExpiryAt = now.boot
-        for index in shards.indices where shards[index].isLeader && shards[index].isReady {
+        for index in roster.due where shards[index].isLeader && shards[index].isReady {
             guard !shards[index].isExpiring, appendExpiry(to: index, now: now, using: &services)
             else { continue }
             shards[index].open.isExpiring = true
@@ -368,7 +371,7 @@ extension Replicas {
     /// it at the same place of their logs.
     mutating func raiseLevels(now: Moment, using services: inout LoopServices) {
         let level = min(services.cluster.directory.level, services.settings.applyLevel)
-        for index in shards.indices
+        for index in roster.due
         where shards[index].level < level && shards[index].isLeader {
             guard shards[index].kind == .shard, shards[index].isReady,
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
@@ -385,7 +388,7 @@ extension Replicas {
     mutating func logSpreadRules(now: Moment, using services: inout LoopServices) {
         let rules = services.cluster.spreadRules
         guard rules.version > 0 else { return }
-        for index in shards.indices where shards[index].isLeader && shards[index].kind == .shard {
+        for index in roster.due where shards[index].isLeader && shards[index].kind == .shard {
             guard let machine = shards[index].machine, machine.spreadRules.version < rules.version,
                 machine.isReady, machine.level >= ApplyLevel.spreadRules,
                 !shards[index].hasLongSpreadRequest,
@@ -497,6 +500,12 @@ extension Replicas {
         case .configurationChanged:
             shards[index].hasNews = true
             waits.shardChanged()
+        case .fellAsleep(let peers):
+            let state = shards[index].raft.mark()
+            sharedHeartbeats.add(index, of: group, in: state, peers: peers, now: now.boot)
+        case .woke:
+            activate(index)
+            sharedHeartbeats.remove(index)
         }
     }
 

@@ -29,10 +29,14 @@ extension Replicas {
                     diskMilliseconds: diskWatch.usualMilliseconds(now: now.boot),
                     memory: memoryUse(now: now.boot, services.statistics)), to: .home)
         }
-        for index in shards.indices
+        for index in roster.due(orAll: isFull)
         where (isFull || shards[index].hasNews) && !shards[index].isRetired {
-            shards[index].hasNews = false
-            reports.append(status(of: index, now: now))
+            let kept =
+                exchange(&shards[index].hasNews, with: false)
+                ? nil : roster[figuresOf: index]?.status
+            let status = kept ?? status(of: index, now: now)
+            if kept == nil { roster[figuresOf: index]?.status = status }
+            reports.append(status)
         }
         guard !reports.isEmpty else { return }
         services.outbox.post(.groupStatus(reports), to: .home)
@@ -122,6 +126,7 @@ extension Replicas {
                 scripts.count, scripts.libraries.functionCount, scripts.libraries.count)
             if !shards[shard].isReady { report.isLoading = true }
             if shards[shard].isHalted { report.haltedGroupCount += 1 }
+            if shards[shard].raft.isAsleep { report.idleGroupCount += 1 }
             report.queues.proposalByteCount += shards[shard].inFlightByteCount
             if shards[shard].isLeader { addLed(shard, state, to: &report) }
         }

@@ -36,6 +36,8 @@ extension Replicas {
 
     @inline(never)
     private mutating func makeView(of shard: ShardIndex, now: Moment) {
+        shards[shard].usedAt = now.boot
+        if shards[shard].raft.isAsleep { activate(shard) }
         let standing = shards[shard].raft.standing(now: now)
         let isSplitting = self.isSplitting(shard)
         let isReadable =
@@ -387,6 +389,7 @@ extension Replicas {
     /// Begins the payload of the shard's open batch.
     @inline(never)
     mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
+        if shards[shard].raft.isAsleep { activate(shard) }
         EntryPayload.begin(
             in: &shards[shard].payload, level: shards[shard].level,
             seed: services.generator.next())

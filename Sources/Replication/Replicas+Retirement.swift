@@ -78,6 +78,8 @@ extension Replicas {
         unsettled.removeAll { $0.shard == index }
         shards[index].hasRecordsToFlush = false
         shards[index].lifecycle.retire()
+        roster.activate(index)
+        sharedHeartbeats.remove(index)
         shards[index].raft = RaftGroup(
             group: group, replica: shards[index].replica,
             recovered: RaftGroup.Recovered(
@@ -198,9 +200,7 @@ extension Replicas {
     ) {
         guard let index = shardIndexes[group], shards[index].replica == replica,
             !shards[index].isLeader, !isNeededByChild(index, using: services),
-            now.boot
-                >= shards[index].raft.leaderMissedAt.advanced(
-                    milliseconds: closeSilenceMilliseconds)
+            shards[index].raft.hasMissedLeader(for: closeSilenceMilliseconds, now: now)
         else { return }
         services.outbox.log(.info, "replica \(replica) of shard \(group) has moved to another node")
         retire(index, as: .movedAway, now: now, using: &services)

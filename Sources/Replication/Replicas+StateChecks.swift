@@ -12,8 +12,8 @@ extension Replicas {
     /// Asks for a comparison where the last one is long ago; of one shard at a time.
     mutating func proposeStateChecks(now: Moment, using services: inout LoopServices) {
         guard services.settings.stateCheckMilliseconds > 0, !isStopping,
-            !shards.indices.contains(where: { shards[$0].check.digest != nil }),
-            let index = shards.indices.first(where: {
+            !roster.due.contains(where: { shards[$0].check.digest != nil }),
+            let index = roster.due.first(where: {
                 isStateCheckDue($0, now: now, using: &services)
             })
         else { return }
@@ -172,7 +172,7 @@ extension Replicas {
 
     /// Gives up the replicas that are known to differ from a majority.
     mutating func quarantineDiffering(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices where !shards[index].isRetired {
+        for index in roster.due where !shards[index].isRetired {
             guard let entryIndex = shards[index].differsAfter,
                 services.settings.fault != .differingReplicaStays
             else { continue }

@@ -121,6 +121,8 @@ package struct Replicas: ~Copyable {
 
     // What is done now and then.
 
+    package var roster = TickRoster()
+    var sharedHeartbeats: SharedHeartbeats
     /// Whether the loop has sent itself ``CoreMessage/continueInBackground``.
     var isBackgroundTurnDue = false
     /// Whether any shard may have work that no client waits for. Looked for after each tick, since to look at all shards
@@ -146,6 +148,8 @@ package struct Replicas: ~Copyable {
         self.bootID = bootID
         viewAudit = ViewAudit(isOn: services.settings.tracksHistory)
         startedAt = now.boot
+        sharedHeartbeats = SharedHeartbeats(
+            electionMilliseconds: services.settings.raft.electionMilliseconds)
         saves = Saves(now: now)
         diskWatch = DiskWatch(now: now.boot)
         catchUpWindow = CatchUpWindow(
@@ -172,6 +176,8 @@ package struct Replicas: ~Copyable {
     /// - Returns: Whether the journal is open: before, nothing may rely on what was recovered.
     package mutating func tickDisk(now: Moment, using services: inout LoopServices) -> Bool {
         mayHaveBackgroundWork = true
+        if hindrance != .none { roster.sweepSoon() }
+        roster.beginTick(now: now.boot)
         journal.tick(now: now, into: &diskRequests)
         watchDisk(now: now, using: &services)
         return journal.isOpen
@@ -179,11 +185,24 @@ package struct Replicas: ~Copyable {
 
     /// Lets time pass for the Raft groups, and answers what has waited too long for them.
     package mutating func tick(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices where !shards[index].isRetired {
+        for alarm in sharedHeartbeats.tick(now: now.boot) {
+            raise(alarm, now: now, using: &services)
+        }
+        for index in roster.due {
+            guard !shards[index].isRetired else {
+                if hasBackgroundWork(of: index) {
+                    roster.activate(index)
+                } else {
+                    roster.makeDormant(index)
+                }
+                continue
+            }
             noteBacklog(of: index, now: now, using: &services)
-            if shards[index].isReady { shards[index].machine?.continueResizes() }
-            shards[index].raft.tick(now: now, into: &raftEffects)
-            handleRaftEffects(of: index, now: now, using: &services)
+            if shards[index].isReady {
+                // A dormant shard is visited only by sweeps.
+                shards[index].machine?.continueResizes(stepCount: roster.isDormant(index) ? 16 : 1)
+            }
+            tickGroup(index, now: now, using: &services)
         }
         trimCache(using: &services)
         retainLogs(now: now, absentNodes: services.cluster.absentNodes)
@@ -231,7 +250,7 @@ package struct Replicas: ~Copyable {
 
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices where shards[index].hasToPropose {
+        for index in shards.indices where !roster.isAllDormant && shards[index].hasToPropose {
             if shards[index].expiryPacer.hasBacklog {
                 paceExpiry(of: index, now: now, using: &services)
             }
@@ -255,6 +274,7 @@ package struct Replicas: ~Copyable {
     package mutating func endTurn(using services: inout LoopServices) {
         memory.isJustCounted = false
         if logLoader.isActive { loadLogs(using: &services) }
+        if sharedHeartbeats.isAnyDue { sendSharedHeartbeats(using: &services) }
         emitDiskRequests(using: &services)
         postBackgroundTurn(using: &services)
     }
@@ -281,6 +301,14 @@ package struct Replicas: ~Copyable {
             let notice = try MemoryNotice(decoding: frame.body)
             if handOn(frame, from: node, ifElsewhere: notice.group, using: &services) { return }
             try receive(notice, from: node, now: now, using: &services)
+        case .sharedHeartbeat:
+            let heartbeat = try SharedHeartbeat(decoding: frame.body)
+            // The node may have restarted with fewer event loops.
+            let loop = Int(heartbeat.toLoop) % services.settings.loopCount
+            guard loop == services.settings.loopIndex else {
+                return services.outbox.post(.frame(from: node, frame), to: loop)
+            }
+            receive(heartbeat, from: node, now: now, using: &services)
         case .forward, .forwarded, .home, .query:
             preconditionFailure("\(frame.type) is for no replica")
         }
@@ -408,6 +436,15 @@ package struct Replicas: ~Copyable {
         }
         if isRetired, splits.hasParent(index) || splits.isParent(index) {
             return "a retired replica has neither parent nor child"
+        }
+        if shards[index].raft.isAsleep != sharedHeartbeats.contains(index) {
+            return "exactly the sleeping replicas share heartbeats"
+        }
+        if !isRetired, !shards[index].raft.isAsleep, !roster.due.contains(index) {
+            return "a replica that is awake is ticked"
+        }
+        if roster.isDormant(index), shards[index].hasToPropose {
+            return "a dormant replica has nothing to propose"
         }
         return shards[index].brokenInvariant
     }

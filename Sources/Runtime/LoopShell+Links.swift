@@ -44,6 +44,8 @@ extension LoopShell {
     /// Makes links to the nodes that are new, and ends those to the ones that are gone.
     func keepLinks(to peers: [PeerLink]) {
         let peers = peers.filter { $0.node != nodeID }
+        // Each change of the property rebuilds its index.
+        var links = links
         links.removeAll { link in
             if let peer = peers.first(where: { $0.hasSameEnd(as: link.peer) }) {
                 link.peer = peer
@@ -57,6 +59,7 @@ extension LoopShell {
                 links.append(OutgoingLink(shell: self, peer: peer, kind: kind))
             }
         }
+        self.links = links
     }
 
     /// A peer's id and, if known, its name.
@@ -65,13 +68,14 @@ extension LoopShell {
     }
 
     func send(_ frame: PeerFrame, to node: NodeID, _ kind: LinkKind) {
-        for link in links where link.kind == kind && link.peer.node == node { link.send(frame) }
+        for link in linksByNode[node] ?? [] where link.kind == kind { link.send(frame) }
         proxyRouter?.post(.send(frame), to: node)
     }
 
     func linkChanged(_ link: OutgoingLink) {
         let now = eventTime()
         needsEndOfTurn = true
+        resumeRegularTicks()
         if let proxy { return proxy.linkChanged(link, now: now) }
         core.linkChanged(
             link.peer.node, link.kind, isUp: link.isUp, applyLevel: link.applyLevel, now: now)

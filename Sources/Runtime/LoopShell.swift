@@ -38,7 +38,15 @@ final class LoopShell {
     var rdbTransfers: [ConnectionID: RDBTransfer] = [:]
     var rdbSave: RDBSave?
     var cluster: ClusterID?
-    var links: [OutgoingLink] = []
+    var links: [OutgoingLink] = [] {
+        didSet {
+            linksByNode = SortedMap()
+            for link in links { linksByNode[link.peer.node, default: []].append(link) }
+        }
+    }
+    private(set) var linksByNode = SortedMap<NodeID, [OutgoingLink]>()
+    /// The links that may have something to send, so that a turn's cost doesn't grow with the cluster.
+    var unflushedLinks: [OutgoingLink] = []
     var incoming: [IncomingLink] = []
     var incomingCount = 0
     /// On a node that accepts proxies.
@@ -68,6 +76,9 @@ final class LoopShell {
     private var meter = TurnMeter()
     /// On a node's only loop, whose heap is that of all threads.
     private var hugePages: HugePages?
+    private var timer: LoopTimer?
+    private var pacer: TickPacer
+    /// In regular ticks.
     private var tickCount = 0
     /// Since when this node hands over its leaderships, in order to stop; on loop 0.
     private var drainingSince: Instant?
@@ -98,6 +109,7 @@ final class LoopShell {
         self.loop = loop
         self.journal = journal
         hugePages = context.loopCount == 1 && journal != nil ? HugePages() : nil
+        pacer = TickPacer(electionMilliseconds: core.settings.raft.electionMilliseconds)
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets
@@ -150,12 +162,20 @@ final class LoopShell {
         self.mailboxes = mailboxes
         if let journal { try startDiskThreads(journal) }
         try loop.atEndOfTurn { [unowned self] in endTurn() }
-        let timer = LoopTimer(loop: loop)
-        timer.start(
-            milliseconds: Self.tickMilliseconds, repeatMilliseconds: Self.tickMilliseconds
-        ) { [unowned self] in tick() }
+        timer = LoopTimer(loop: loop)
+        startTimer()
         use(context.configuration.credentials, now: eventTime())
         core.start(now: eventTime())
+    }
+
+    private func startTimer() {
+        let period = Self.tickMilliseconds * (pacer.isSlow ? TickPacer.slowFactor : 1)
+        timer?.start(milliseconds: period, repeatMilliseconds: period) { [unowned self] in tick() }
+    }
+
+    /// Ends slow ticks, after an event that the core's idle mark doesn't show.
+    func resumeRegularTicks() {
+        if pacer.noteEvent(mark: nil) { startTimer() }
     }
 
     /// Ends the disk threads; the loop doesn't run any more.
@@ -195,10 +215,16 @@ final class LoopShell {
             core.processMeasured(usage)
         }
         if tickCount % Self.markTicks == 0 { context.archive?.report(core.commitMarks(now: now)) }
-        tickCount += 1
-        if tickCount % Self.homeTicks == 0 { home?.tick(now: now) }
+        tickCount += pacer.isSlow ? TickPacer.slowFactor : 1
+        let isHomeTick = tickCount % Self.homeTicks == 0
+        if isHomeTick { home?.tick(now: now) }
         continueDraining(now: now)
         continueDisconnecting(now: now)
+        let needsTicks = proxy != nil || drainingSince != nil || disconnectingSince != nil
+        // Slow ticks must meet the multiples at which the periodic work above is done.
+        if pacer.noteTick(mark: needsTicks ? nil : core.idleMark, mayBegin: isHomeTick) {
+            startTimer()
+        }
     }
 
     func received(_ mail: [ShellMail]) {
@@ -355,6 +381,7 @@ final class LoopShell {
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
         flushLinks()
         proxyRouter?.flush()
+        if pacer.isSlow, pacer.noteEvent(mark: core.idleMark) { startTimer() }
         if let took = meter.turnEnded(at: SystemClock.sinceBoot()) {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
@@ -362,7 +389,13 @@ final class LoopShell {
     }
 
     private func flushLinks() {
-        for position in links.indices where links[position].hasWork { links[position].flush() }
+        // A flush may list further links.
+        var position = 0
+        while position < unflushedLinks.count {
+            unflushedLinks[position].flushListed()
+            position += 1
+        }
+        if position > 0 { unflushedLinks.removeAll(keepingCapacity: true) }
     }
 
     private func carryOut(_ effect: LoopEffect, now: Moment) {
@@ -377,7 +410,7 @@ final class LoopShell {
         case .migrateClients: migrateClients(now: now)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind)
         case .tellWhenSent(let node):
-            links.first { $0.kind == .bulk && $0.peer.node == node }?.mustTellWhenSent = true
+            linksByNode[node]?.first { $0.kind == .bulk }?.tellWhenSent()
             proxyRouter?.post(.tellWhenSent(loop: index), to: node)
         case .disk(let request): perform(request, now: now)
         case .snapshot(let request): snapshots?.submit(request)

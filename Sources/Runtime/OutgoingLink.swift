@@ -25,7 +25,9 @@ final class OutgoingLink {
     private(set) var applyLevel = ApplyLevel.first
 
     /// Whether the shell is to hear when all frames have left.
-    var mustTellWhenSent = false
+    private var mustTellWhenSent = false
+    /// Whether it is in ``LoopShell/unflushedLinks``.
+    private var isListed = false
 
     private unowned let shell: LoopShell
     private var state = State.idle(retryAt: .zero)
@@ -67,6 +69,25 @@ final class OutgoingLink {
             return
         }
         queue.append(frame)
+        list()
+    }
+
+    /// Has the shell told when all frames have left.
+    func tellWhenSent() {
+        mustTellWhenSent = true
+        list()
+    }
+
+    private func list() {
+        guard !isListed else { return }
+        isListed = true
+        shell.unflushedLinks.append(self)
+    }
+
+    /// Called for each of ``LoopShell/unflushedLinks``. What the socket doesn't take follows when it is writable.
+    func flushListed() {
+        isListed = false
+        flush()
     }
 
     /// Sends what the turn has queued, in one piece.
@@ -77,9 +98,6 @@ final class OutgoingLink {
         mustTellWhenSent = false
         shell.linkIsFree(self)
     }
-
-    /// Whether ``flush()`` may have something to do.
-    var hasWork: Bool { queue.byteCount > 0 || mustTellWhenSent }
 
     func tick(now: Instant) {
         switch state {
@@ -97,7 +115,8 @@ final class OutgoingLink {
             if now.milliseconds(since: since) >= LinkLimits.handshakeMilliseconds {
                 fail("handshake timed out", now: now)
             }
-        case .up, .closed: break
+        case .up: if queue.byteCount > 0 { list() }
+        case .closed: break
         }
     }
 
@@ -205,6 +224,7 @@ final class OutgoingLink {
         backoffMilliseconds = LinkLimits.backoffMilliseconds
         shell.linkChanged(self)
         queue.prove(shell.secrets)
+        list()
         if !remainder.isEmpty { takeProofs(remainder.span) }
     }
 
@@ -235,6 +255,7 @@ final class OutgoingLink {
             return fail(LinkLimits.noCommonSecret, now: now)
         }
         queue.prove(shell.secrets)
+        list()
     }
 
     private func didEnd(_ connection: TCPConnection, _ error: SystemError?) {

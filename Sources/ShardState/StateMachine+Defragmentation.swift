@@ -3,9 +3,11 @@ extension StateMachine {
         keyspace.isDefragmenting || heldDatabases.contains { $0.keyspace.isDefragmenting }
     }
 
-    /// Called once per tick; takes about 0.1 ms for each table that is being resized.
-    package func continueResizes() {
-        for database in heldDatabases { database.keyspace.continueResize(bucketCount: 2048) }
+    /// Called once per tick; a step takes about 0.1 ms for each table that is being resized.
+    package func continueResizes(stepCount: Int = 1) {
+        for database in heldDatabases {
+            database.keyspace.continueResize(bucketCount: 2048 * stepCount)
+        }
     }
 
     /// See ``Keyspace/defragment(limit:)``.

@@ -54,6 +54,8 @@ package struct Balance {
     private var shards: [Shard] = []
     private var sets = ReplicaSets(zones: [], weights: [], size: 0, homes: [])
     private var plan = BalancePlan()
+    /// See ``LoopSpread``; 0 if event loops don't matter.
+    private let loopCount: Int
 
     /// - Complexity: O(replicas) for a balanced cluster; each move adds O(nodes × log(nodes) + replicas of a node).
     package static func plan(_ directory: DirectoryState, _ facts: BalanceFacts) -> BalancePlan {
@@ -81,6 +83,7 @@ package struct Balance {
     private init(_ directory: DirectoryState, _ facts: BalanceFacts) {
         self.directory = directory
         self.facts = facts
+        loopCount = LoopSpread(directory, facts)?.loopCount ?? 0
         var zones = SortedMap<String, Int>()
         for (place, record) in directory.nodes.values.enumerated() {
             let name = facts.fault == .ignoresZones ? "" : record.labels.zone
@@ -317,10 +320,13 @@ package struct Balance {
         func allows(_ shard: Int, _ step: Regrouping.Step) -> Bool {
             mayGive(shard, step.from) && nodes[step.to].isSharing && mayTake(shard, step.to)
         }
+        let movable = shards.map {
+            Regrouping.Shard(
+                holders: $0.holders, cost: $0.cost, loop: $0.record.id.loop(of: max(1, loopCount)))
+        }
         let regrouping = Regrouping(
-            sets, shards: shards.map { Regrouping.Shard(holders: $0.holders, cost: $0.cost) },
-            zones: nodes.map(\.zone), weights: nodes.map { Int($0.weight) }, gap: leastGap,
-            allows: allows)
+            sets, shards: movable, zones: nodes.map(\.zone), weights: nodes.map { Int($0.weight) },
+            gap: leastGap, loopCount: loopCount, allows: allows)
         for (shard, steps) in regrouping.steps.enumerated() {
             guard plan.moves.count < Self.moveLimit, steps.allSatisfy({ allows(shard, $0) }) else {
                 continue
@@ -333,7 +339,9 @@ package struct Balance {
 
     /// With `acrossSets`, one replica of a shard may leave its set. That is the last resort, as for floating nodes in other zones.
     private mutating func evenOut(acrossSets: Bool) {
-        let (sharing, least) = (sharingNodes, leastGap)
+        let sharing = sharingNodes
+        let least =
+            acrossSets ? Regrouping.outlierGap(for: leastGap, loopCount: loopCount) : leastGap
         while plan.moves.count < Self.moveLimit {
             let order = sharing.sorted { (nodes[$0].fullness(), $0) < (nodes[$1].fullness(), $1) }
             let takers = order.filter { nodes[$0].isSharing }

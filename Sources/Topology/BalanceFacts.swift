@@ -73,6 +73,8 @@ package struct BalanceFacts: Sendable {
     package var isBalancing = true
     /// See ``GrowthSettings/shardsPerNode``.
     package var shardsPerNode = 0
+    /// How many event loops most nodes have.
+    package var loopCount = 1
     /// Whether a split is under way, and not for so long that it may be stuck.
     package var isSplitting = false
     /// Shards that are much smaller than this count as equally large.

@@ -11,6 +11,7 @@ package struct LeaderPolicy: Sendable {
         case clients
         case distance
         case load
+        case loops
     }
 
     /// `cluster-leader-zones`.

@@ -49,11 +49,13 @@ package enum Placement {
     ///   - aliveNodes: Nodes that can take a leadership.
     ///   - loads: What it costs to lead each shard.
     ///   - policy: Which nodes should lead.
-    ///   - limit: The most transfers to return; four times as many of shards whose leader is no candidate.
+    ///   - loopCounts: The nodes' event loops, 1 where missing. Once the load is even, leaders are exchanged so that more loops lead.
+    ///   - limit: The most transfers or exchanges to return; four times as many of shards whose leader is no candidate.
     /// - Returns: The transfers, those from the busiest nodes first.
     package static func leaderMoves(
         directory: DirectoryState, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
-        loads: ShardLoads = ShardLoads(), policy: LeaderPolicy = LeaderPolicy(), limit: Int
+        loads: ShardLoads = ShardLoads(), policy: LeaderPolicy = LeaderPolicy(),
+        loopCounts: SortedMap<NodeID, Int> = SortedMap(), limit: Int
     ) -> [LeaderMove] {
         let (nodes, widths) = (directory.nodes.keys, directory.shardWidths)
         let isAlive = nodes.map { aliveNodes.contains($0) }
@@ -96,6 +98,18 @@ package enum Placement {
                 return (current.fullness(shards[right].leader), left)
                     < (current.fullness(shards[left].leader), right)
             }
+        if moving.isEmpty {
+            let counts = nodes.map { loopCounts[$0] ?? 1 }
+            var coverage = LoopCoverage(shards: shards, loopCounts: counts) { [ids] shard, node in
+                ids[shard].loop(of: counts[node])
+            }
+            let exchanges = (0..<limit).compactMap { _ in coverage.nextExchange() }
+            return exchanges.flatMap { [$0, ($0.1, $0.0)] }.map { shard, other in
+                LeaderMove(
+                    shard: ids[shard], from: nodes[shards[shard].leader],
+                    to: nodes[shards[other].leader], reason: .loops)
+            }
+        }
         let urgentCount = min(isMisplaced.count { $0 }, 4 * limit)
         return moving.prefix(max(limit, urgentCount)).map { shard in
             LeaderMove(

@@ -4,11 +4,15 @@
 /// A shard moves one replica at a time, and the plan is made again in between. So shards that lie in several sets are assigned first,
 /// and without a margin: that completes a move instead of undoing it. One replica may stay outside if the balance needs that.
 ///
+/// Where event loops matter (``LoopSpread``), a set that lacks shards for one of its loops counts as a cost too. Each transfer lowers
+/// the sum of the squared loads and that cost, so transfers end.
+///
 /// Invariant: no step puts more of a shard's replicas into one zone.
 struct Regrouping {
     struct Shard {
         let holders: [Int]
         let cost: Double
+        var loop = 0
     }
 
     /// One replica's move.
@@ -23,6 +27,18 @@ struct Regrouping {
     /// After the steps.
     private var loads: [Double]
     private var assigned: [[Int]]
+    /// By set and loop, how many shards are assigned; no loops if they don't matter.
+    private var loopShares: [[Int]]
+    /// The imbalance, times a shard's cost, that is accepted for one more loop with a leader.
+    private let loopValue: Double
+
+    /// That imbalance for an average shard, in gaps.
+    private static let loopGapCount = 3.0
+
+    /// The gap below which single replicas stay in their sets. It exceeds the imbalance that is accepted for the loops.
+    static func outlierGap(for gap: Double, loopCount: Int) -> Double {
+        loopCount > 0 ? (loopGapCount + 2) * gap : gap
+    }
 
     /// Differences below this are rounding errors.
     private static let tolerance = 1e-9
@@ -33,27 +49,32 @@ struct Regrouping {
     ///   - zones: As for `sets`.
     ///   - weights: As for `sets`.
     ///   - gap: How much fuller a set must remain than the one that takes its shard.
+    ///   - loopCount: The event loops of each node that are to lead a shard; 0 if they don't matter.
     ///   - allows: Whether a step of a shard is possible now.
     init(
         _ sets: ReplicaSets, shards: [Shard], zones: [Int], weights: [Int], gap: Double,
-        allows: (Int, Step) -> Bool
+        loopCount: Int = 0, allows: (Int, Step) -> Bool
     ) {
         (self.sets, self.shards, self.zones) = (sets, shards, zones)
         self.weights = weights.map { Double(max($0, 1)) }
         steps = shards.map { _ in [] }
         assigned = sets.sets.map { _ in [] }
+        loopShares = sets.sets.map { _ in Array(repeating: 0, count: loopCount) }
+        let meanCost = shards.reduce(0) { $0 + $1.cost } / Double(max(1, shards.count))
+        loopValue = loopCount > 0 ? Self.loopGapCount * gap * meanCost : 0
+        let outlierGap = Self.outlierGap(for: gap, loopCount: loopCount)
         loads = zones.map { _ in 0 }
         guard !sets.sets.isEmpty else { return }
         for shard in shards {
             for node in shard.holders { loads[node] += shard.cost }
         }
         gatherScattered()
-        keepNeededOutliers(gap: gap)
+        keepNeededOutliers(gap: outlierGap)
         for _ in shards.indices {
             guard transferBest(gap: gap, allows) else { break }
         }
         // A transfer may have led a scattered shard back to its first set.
-        keepNeededOutliers(gap: gap)
+        keepNeededOutliers(gap: outlierGap)
     }
 
     /// Leaves single replicas outside their sets where the balance would only move them out again.
@@ -86,7 +107,7 @@ struct Regrouping {
             }
             guard let first = own.first else { continue }
             if own.allSatisfy({ $0 == first }) {
-                assigned[first].append(shard)
+                assign(shard, from: nil, to: first, by: [])
             } else if let set = own.min(by: { rank($0) < rank($1) }),
                 let route = route(of: shard, into: set)
             {
@@ -99,7 +120,9 @@ struct Regrouping {
             for position in scattered.indices {
                 let shard = scattered[position].shard
                 for set in setsOfHolders(shard) where set != scattered[position].set {
-                    guard let route = route(of: shard, into: set), difference(shard, by: route) > 0
+                    let bonus = loopBonus(shard, from: scattered[position].set, to: set)
+                    guard let route = route(of: shard, into: set),
+                        difference(shard, by: route) + bonus > 0
                     else { continue }
                     assign(shard, from: scattered[position].set, to: set, by: route)
                     (scattered[position].set, hasChanged) = (set, true)
@@ -117,11 +140,13 @@ struct Regrouping {
             for shard in assigned[source] {
                 let half = shards[shard].cost / 2
                 let after = means[source] - half / weights[sets.sets[source][0]]
-                for set in order.prefix(while: { after - means[$0] >= gap }) {
-                    guard after - means[set] - half / weights[sets.sets[set][0]] >= gap,
+                let reach = after + loopValue / shards[shard].cost
+                for set in order.prefix(while: { reach - means[$0] >= gap }) where set != source {
+                    let bonus = loopBonus(shard, from: source, to: set)
+                    guard after - means[set] - half / weights[sets.sets[set][0]] + bonus >= gap,
                         let route = route(of: shard, into: set),
                         route.allSatisfy({ allows(shard, $0) }),
-                        case let difference = difference(shard, by: route), difference > 0,
+                        case let difference = difference(shard, by: route) + bonus, difference > 0,
                         difference >= gap
                     else { continue }
                     let gain = difference * half
@@ -134,6 +159,15 @@ struct Regrouping {
             return true
         }
         return false
+    }
+
+    /// What a transfer adds to its ``difference(_:by:)`` by giving a loop a shard to lead, or takes from it by leaving one without.
+    private func loopBonus(_ shard: Int, from source: Int, to set: Int) -> Double {
+        guard loopValue > 0 else { return 0 }
+        let loop = shards[shard].loop
+        let gained = loopShares[set][loop] < sets.sets[set].count ? 1.0 : 0
+        let lost = loopShares[source][loop] <= sets.sets[source].count ? 1.0 : 0
+        return (gained - lost) * loopValue / shards[shard].cost
     }
 
     /// The steps that bring a shard from where it is now into a set; `nil` if one of them would crowd a zone.
@@ -186,6 +220,9 @@ struct Regrouping {
         replaceSteps(of: shard, by: route)
         if let source { assigned[source].removeAll { $0 == shard } }
         assigned[set].append(shard)
+        guard loopValue > 0 else { return }
+        if let source { loopShares[source][shards[shard].loop] -= 1 }
+        loopShares[set][shards[shard].loop] += 1
     }
 
     private mutating func replaceSteps(of shard: Int, by route: [Step]) {

@@ -21,6 +21,8 @@ package struct SplitPlan: Equatable, Sendable {
     package enum Reason: Sendable {
         /// There are too few shards for the nodes.
         case count
+        /// There are too few for their event loops.
+        case loops
         case size
         case heat
     }
@@ -36,14 +38,20 @@ package struct SplitPlan: Equatable, Sendable {
         guard directory.level >= ApplyLevel.splits else { return [] }
         var busyNodes = directory.splits.values.flatMap(\.replicas).map(\.node)
         var count = directory.shards.count + directory.splits.count
-        let wanted = wantedCount(in: directory, facts)
+        let nodeCount = directory.nodes.values.count {
+            $0.labels.weight > 0 && directory.departures[$0.id] == nil && answers($0.id, facts)
+        }
+        let forNodes = wantedCount(forNodes: nodeCount, in: directory, facts)
+        let wanted = max(
+            forNodes, LoopSpread(directory, facts)?.shardCount(forNodes: nodeCount) ?? 0)
         var plans: [SplitPlan] = []
-        for plan in candidates(in: directory, facts, areTooFew: count < wanted) {
+        for var plan in candidates(in: directory, facts, areTooFew: count < wanted) {
             guard count < (plan.reason == .count ? wanted : ShardSplit.shardLimit),
                 let record = directory.shards[plan.shard], isWell(record, facts),
                 !record.replicas.contains(where: { busyNodes.contains($0.node) })
             else { continue }
             busyNodes += record.replicas.map(\.node)
+            if plan.reason == .count, count >= forNodes { plan.reason = .loops }
             count += 1
             plans.append(plan)
         }
@@ -51,11 +59,10 @@ package struct SplitPlan: Equatable, Sendable {
     }
 
     /// While each node has a copy of every shard, more shards spread no data.
-    private static func wantedCount(in directory: DirectoryState, _ facts: BalanceFacts) -> Int {
-        let nodeCount = directory.nodes.values.count {
-            $0.labels.weight > 0 && directory.departures[$0.id] == nil && answers($0.id, facts)
-        }
-        return nodeCount > directory.replicationFactor
+    private static func wantedCount(
+        forNodes nodeCount: Int, in directory: DirectoryState, _ facts: BalanceFacts
+    ) -> Int {
+        nodeCount > directory.replicationFactor
             ? min(ShardSplit.shardLimit, nodeCount * Int(UInt16(clamping: facts.shardsPerNode))) : 0
     }
 

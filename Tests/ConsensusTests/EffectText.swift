@@ -28,6 +28,8 @@ extension RaftEffect {
             "\(number) is overruled by \(sender.replica): \(text)"
         case .configurationChanged(let configuration):
             "\(number) configuration \(configuration.line)"
+        case .fellAsleep: "\(number) sleeps"
+        case .woke: "\(number) wakes"
         }
     }
 }

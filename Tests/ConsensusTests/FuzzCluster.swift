@@ -318,7 +318,7 @@ struct FuzzCluster {
             case .overruled(let sender, let text):
                 checker.fail("\(sender) has replaced what is committed: \(text)")
             case .persistHardState, .persistEntries, .persistSnapshot, .leaderChanged,
-                .configurationChanged:
+                .configurationChanged, .fellAsleep, .woke:
                 break
             }
         }

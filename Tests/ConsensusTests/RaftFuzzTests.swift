@@ -81,11 +81,14 @@ struct RaftFuzzTests {
         #expect(sum.amnesiaEnds > 3)
     }
 
-    /// Three need a majority that loses what it had, two connections of a pair, and unequal settings: the simulator has them.
+    /// Four need a majority that loses what it had, two connections of a pair, unequal settings or sleep: the simulator has them.
     @Test(
         "find every planted bug",
         arguments: RaftFault.allCases.filter {
-            ![.committedNotCompared, .snapshotTermNotSaved, .leaseIgnoresPromises].contains($0)
+            ![
+                .committedNotCompared, .snapshotTermNotSaved, .leaseIgnoresPromises,
+                .wakingRenewsLease,
+            ].contains($0)
         })
     func findsFault(fault: RaftFault) {
         // The search for a rare bug starts at a seed that has shown it.

@@ -227,6 +227,17 @@ struct ScriptCluster {
     }
 
     /// The replica's disk is full from now on.
+    /// Does what the host of an idle replica does before a tick.
+    mutating func allowSleep(_ number: Int) {
+        let (applied, now) = (replicas[number - 1].appliedIndex, replicas[number - 1].now)
+        replicas[number - 1].group?.noteApplied(applied, now: now)
+        replicas[number - 1].group?.idleLoop = 0
+    }
+
+    mutating func wake(_ number: Int, heardAt: Instant) {
+        act(number) { $0.wake(heardAt: heardAt, now: $1, into: &$2) }
+    }
+
     mutating func fill(_ number: Int) { replicas[number - 1].group?.hindrance = .noRoom }
 
     mutating func forget(_ number: Int, _ index: LogIndex) {

@@ -24,7 +24,8 @@ struct TestDisk {
             entries.removeAll { $0.index <= metadata.index }
         case .persistCaughtUp: isAmnesiac = false
         case .send, .committed, .becameLeader, .leaderChanged, .readsConfirmed, .readsDropped,
-            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled:
+            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled,
+            .fellAsleep, .woke:
             break
         }
     }
@@ -45,7 +46,8 @@ extension RaftEffect {
             .persistCaughtUp:
             true
         case .send, .committed, .becameLeader, .leaderChanged, .readsConfirmed, .readsDropped,
-            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled:
+            .needsSnapshot, .needsEntries, .configurationChanged, .contradicted, .overruled,
+            .fellAsleep, .woke:
             false
         }
     }

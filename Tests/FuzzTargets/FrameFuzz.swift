@@ -70,6 +70,7 @@ enum FrameFuzz {
                 try expect(sizedReader.next() == message, "\(message) differs behind its length")
                 message.promiseMilliseconds = 0
                 message.appliedIndex = .zero
+                message.idleLoop = nil
                 var bytes: [UInt8] = []
                 message.encode(into: &bytes)
                 var again = ByteReader(bytes)
@@ -84,6 +85,10 @@ enum FrameFuzz {
         case .stateReport:
             guard let report = try? StateReport(decoding: frame.body) else { return }
             try expect(report.encode() == frame.body, "\(report) is written otherwise")
+        case .sharedHeartbeat:
+            guard let heartbeat = try? SharedHeartbeat(decoding: frame.body) else { return }
+            let second = try? SharedHeartbeat(decoding: heartbeat.frame.body)
+            try expect(second == heartbeat, "\(heartbeat) read again is \(second as Any)")
         case .forward, .forwarded: try checkForwards(frame.body)
         case .snapshotChunk, .memory, .query: break
         }
@@ -164,7 +169,8 @@ enum FrameFuzz {
                 guard !hasDelivered, let first = firstMessage(of: frame) else { continue }
                 hasDelivered = true
                 harness.receive(first, from: FuzzSeeds.peer)
-            case .snapshotChunk, .stateReport, .forward, .forwarded, .memory, .query:
+            case .snapshotChunk, .stateReport, .forward, .forwarded, .memory, .query,
+                .sharedHeartbeat:
                 harness.receive(frame, from: FuzzSeeds.peer)
             case .home: break
             }

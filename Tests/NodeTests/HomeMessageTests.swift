@@ -38,6 +38,7 @@ import Topology
 
     private static let messages: [(HomeMessage, String)] = [
         (.gossip([1, 2]), "010102"),
+        (.sameReports(258), "3202010000"), (.reportsWanted, "33"),
         (.labels(NodeLabels(zone: "a", weight: 2)), "3001000000610200"),
         (.loopPorts([1, 258]), "110201000201"),
         (

@@ -21,6 +21,15 @@ import Testing
         #expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)) == isSent)
     }
 
+    @Test("are sent for a while to a node that has missed shared heartbeats") func unheard() {
+        var datagrams = RaftDatagrams(heartbeatMilliseconds: 50)
+        datagrams.noteUnheard(by: Self.node, now: Self.after(0))
+        for (milliseconds, isSent) in [(0, true), (299, true), (300, false)] {
+            datagrams.heard(Self.node, now: Self.after(milliseconds))
+            #expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)) == isSent)
+        }
+    }
+
     @Test("wait for three heartbeats, however long these are") func slowHeartbeats() {
         var datagrams = RaftDatagrams(heartbeatMilliseconds: 10_000)
         datagrams.heard(Self.node, now: Self.after(0))

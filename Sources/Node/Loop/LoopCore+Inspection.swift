@@ -27,6 +27,7 @@ package struct GroupInspection: Equatable, Sendable {
     package var isAmnesiac: Bool
     package var isReady: Bool
     package var isHalted: Bool
+    package var isAsleep: Bool
     /// Whether it waits for its parent's log to make its state again.
     package var awaitsParent: Bool
     /// The latest configuration in the log, committed or not, and the index of its entry.
@@ -91,7 +92,9 @@ extension LoopCore {
             isPartlyApplied: replicas.isPartlyApplied(shard),
             isAmnesiac: replicas.shards[shard].raft.isAmnesiac,
             isReady: replicas.shards[shard].isReady,
-            isHalted: replicas.shards[shard].isHalted, awaitsParent: replicas.awaitsParent(shard),
+            isHalted: replicas.shards[shard].isHalted,
+            isAsleep: replicas.shards[shard].raft.isAsleep,
+            awaitsParent: replicas.awaitsParent(shard),
             configuration: replicas.shards[shard].raft.configuration,
             configurationIndex: replicas.shards[shard].raft.configurationIndex,
             durableIndex: replicas.shards[shard].raft.durableIndex,
@@ -209,6 +212,15 @@ extension LoopCore {
 
     /// Whether what the journal held at the start is durable again. Before that, nothing may rely on it.
     package var isJournalOpen: Bool { replicas.journal.isOpen }
+
+    /// The number of commands so far, if nothing else needs frequent ticks; see ``tick(now:)``.
+    package var idleMark: Int? {
+        guard replicas.isIdle, services.cluster.directory.isFormed, replicas.journal.isOpen,
+            !subscribers.isActive, !subscribers.monitors.areThere, relay.isIdle,
+            !services.executor.keySampler.isActive
+        else { return nil }
+        return services.statistics.commands
+    }
 
     /// How many parts of commands over all of the node's shards are still to be done.
     package var unfinishedPartCount: Int { gathers.queryCount + deferredParts.count }

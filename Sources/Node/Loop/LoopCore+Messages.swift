@@ -29,7 +29,8 @@ extension LoopCore {
         services.executor.present = now
         do throws(DecodingFailure) {
             switch frame.type {
-            case .consensus, .sizedConsensus, .datagram, .snapshotChunk, .stateReport, .memory:
+            case .consensus, .sizedConsensus, .datagram, .snapshotChunk, .stateReport, .memory,
+                .sharedHeartbeat:
                 if frame.type != .datagram { services.outbox.datagrams.heard(node, now: now.boot) }
                 try replicas.receive(frame, from: node, now: now, using: &services)
                 if replicas.hasEvents { takeReplicaEvents(now: now) }

@@ -91,7 +91,7 @@ package struct LoopCore: ~Copyable {
         endTurn(now: now)
     }
 
-    /// Lets time pass: elections, heartbeats, timeouts. Called every 10 ms.
+    /// Lets time pass: elections, heartbeats, timeouts. Called every 10 ms, or every 50 ms while ``idleMark`` stays the same.
     package mutating func tick(now: Moment) {
         if replicas.isJournalEnded { return }
         services.executor.present = now

@@ -26,6 +26,7 @@ struct Settler {
     private var pending = SortedMap<UInt64, Pending>()
     /// The applied index of each shard that the other nodes were last told.
     private var published = SortedMap<GroupID, LogIndex>()
+    private var isRepublishing = false
     private var lastTickAt = Instant.zero
 
     var isIdle: Bool { pending.isEmpty }
@@ -92,18 +93,21 @@ struct Settler {
     }
 
     /// A link has come up: its node may have missed positions.
-    mutating func republish() { published.removeAll() }
+    mutating func republish() {
+        published.removeAll()
+        isRepublishing = true
+    }
 
     /// Trims receipts and message backlogs, and tells other nodes how far the shards have applied (``Verdict/Sent/since``).
     mutating func tick(
         _ replicas: borrowing Replicas, _ incoming: borrowing IncomingChannels, now: Instant,
         using services: inout LoopServices
     ) {
-        guard now.milliseconds(since: lastTickAt) >= 100 else { return }
+        guard now.milliseconds(since: lastTickAt) >= 100 || replicas.roster.isSweep else { return }
         lastTickAt = now
         trimReceipts(of: replicas, loopCount: services.settings.loopCount, now: now)
         guard services.cluster.directory.level >= ApplyLevel.failover else { return }
-        for shard in replicas.shards.indices
+        for shard in replicas.roster.due(orAll: exchange(&isRepublishing, with: false))
         where replicas.shards[shard].isLeader && replicas.shards[shard].isOfShard {
             let (group, index) = (replicas.shards[shard].group, replicas.shards[shard].appliedIndex)
             guard published[group] != index else { continue }
@@ -117,7 +121,7 @@ struct Settler {
     }
 
     private func trimReceipts(of replicas: borrowing Replicas, loopCount: Int, now: Instant) {
-        let locals = replicas.shards.indices.map { replicas.shards[$0].local }
+        let locals = replicas.roster.due.map { replicas.shards[$0].local }
         let largeLimit = max(
             LargeReplies.baseByteLimit,
             min(replicas.scriptHeadroom.limit(beside: []), largeByteLimit) / loopCount)

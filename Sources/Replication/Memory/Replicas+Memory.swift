@@ -24,6 +24,7 @@ extension Replicas {
         guard limit != memory.limit || rules != memory.rules else { return }
         (memory.allowance, memory.rules) = (Allowance(limit: limit), rules)
         evictor.adopt(rules)
+        roster.sweepSoon()
         for index in shards.indices {
             let local = shards[index].local
             for database in local.memory.databases.keys {
@@ -41,8 +42,17 @@ extension Replicas {
         memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
         memory.reservations = GrowthReservations()
         var coming = 0
-        for index in shards.indices where shards[index].kind == .shard {
-            coming += count(index, now: now)
+        for index in shards.indices {
+            if let known = roster.memory(of: index) {
+                memory.own.used += known.used
+                memory.own.evictable += known.evictable
+            } else if shards[index].kind == .shard {
+                let (used, evictable) = (memory.own.used, memory.own.evictable)
+                coming += count(index, now: now)
+                let count = TickRoster.MemoryCount(
+                    used: memory.own.used - used, evictable: memory.own.evictable - evictable)
+                roster.note(count, of: index)
+            }
         }
         services.executor.dataByteCount = memory.own.used
         if memory.rules.evicts {
@@ -51,10 +61,13 @@ extension Replicas {
                 now: now.boot)
         }
         memory.compareWithLimit()
+        let hasChanged = exchange(&memory.leftOfShards, with: memory.left) != memory.left
+        // What a shard could evict, and its part of a quota, depend on the free memory.
+        if hasChanged, memory.rules.evicts || memory.rules.hasQuota { roster.sweepSoon() }
         // A follower counts, answers the next heartbeat, and that answer stands until the one after.
         memory.riseMilliseconds = 3 * services.settings.raft.heartbeatMilliseconds
         memory.measureRise(coming: coming, now: now.boot)
-        for index in shards.indices {
+        for index in roster.due(orAll: hasChanged) {
             if shards[index].raft.memoryLeft != memory.left {
                 let isIgnored =
                     services.settings.fault == .followerMemoryIgnored && !shards[index].isLeader

@@ -38,16 +38,18 @@ extension Replicas {
                 obtainable: memory.obtainable,
                 shardCount: shardIndexes.count * services.settings.loopCount)
         // What running scripts store isn't counted before they end. Without grants, each halves the limit.
-        let runningCount = shards.indices.count { shards[$0].loan?.kind == .loggedScript }
-        for index in shards.indices where shards[index].kind == .shard {
+        let runningCount = roster.due.count { shards[$0].loan?.kind == .loggedScript }
+        for index in roster.due
+        where shards[index].kind == .shard {
             let others = shards[index].raft.configuration.members.map(\.node).filter {
                 $0 != services.settings.nodeID
             }
             let hasGrants = shards[index].level >= ApplyLevel.scriptAdmission
             shards[index].local.scriptMemoryLimit =
                 scriptHeadroom.limit(beside: others) >> (hasGrants ? 0 : runningCount)
-            for node in others
-            where shards[index].level >= ApplyLevel.longCommands && scriptHeadroom.isNoticeDue {
+            // The shared heartbeat speaks for a sleeping shard.
+            guard scriptHeadroom.isNoticeDue, !shards[index].raft.isAsleep else { continue }
+            for node in others where shards[index].level >= ApplyLevel.longCommands {
                 send(.scriptHeadroom(own), of: index, to: node, over: .consensus, using: &services)
             }
         }
@@ -56,7 +58,7 @@ extension Replicas {
     /// Tells followers which keys were read, so that the next leader evicts the right ones. A walk passes all keys twice in a half-life.
     mutating func sendUses(now: Moment, using services: inout LoopServices) {
         guard memory.rules.evicts else { return }
-        for index in shards.indices {
+        for index in roster.due {
             let local = shards[index].local
             guard let machine = shards[index].machine else { continue }
             let readCount = machine.readCount - local.memory.pace.creditedReadCount

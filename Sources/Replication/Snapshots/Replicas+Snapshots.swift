@@ -16,7 +16,8 @@ extension Replicas {
         else { return }
         let pinning = journal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
-        for index in shards.indices where !shards[index].isRetired {
+        let isAnyWanted = !pinning.isEmpty || !copies.wanted.isEmpty || saves.status.isRunning
+        for index in roster.due(orAll: isAnyWanted) where !shards[index].isRetired {
             let group = shards[index].group
             let isWanted =
                 shards[index].mustRenewSnapshot
@@ -190,7 +191,12 @@ extension Replicas {
             written += min(
                 stored, snapshots.receiver.progress(of: shards[index].group)?.doneByteCount ?? 0)
             guard shards[index].isReady else { continue }
-            growth += max(0, shards[index].summary.keyspaceByteCount + framingByteCount - stored)
+            let kept = roster[figuresOf: index]?.keyspaceByteCount
+            let byteCount =
+                kept ?? shards[index].machine?.keyspaceByteCount
+                ?? shards[index].summary.keyspaceByteCount
+            if kept == nil { roster[figuresOf: index]?.keyspaceByteCount = byteCount }
+            growth += max(0, byteCount + framingByteCount - stored)
         }
         snapshots.reserve.keep(
             largest + growth + journal.settings.reserveByteCount,

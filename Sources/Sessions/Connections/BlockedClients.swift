@@ -33,6 +33,9 @@ package struct BlockedClients: ~Copyable {
 
     package init() {}
 
+    /// Whether no timeout or wakeup is pending.
+    package var isIdle: Bool { deadlines.isEmpty && wakeups.isEmpty }
+
     // MARK: Timeouts
 
     /// Starts a request's timeout; 0 blocks forever.

@@ -7,6 +7,8 @@ import Primitives
 /// for longer, the node is taken for gone.
 package struct RaftDatagrams: Sendable {
     private var heardAt = SortedMap<NodeID, Instant>()
+    /// Nodes that have reported that they don't hear this one, and until when datagrams stand in for that reason.
+    private var unheardUntil = SortedMap<NodeID, Instant>()
     /// After so much silence datagrams are sent.
     private let patienceMilliseconds: Int
 
@@ -20,8 +22,15 @@ package struct RaftDatagrams: Sendable {
         }
     }
 
+    /// A node whose shards slept has missed this one's heartbeats. Its own still arrive, so the link hasn't been silent yet.
+    package mutating func noteUnheard(by node: NodeID, now: Instant) {
+        unheardUntil.removeAll { $1 <= now }
+        unheardUntil[node] = now.advanced(milliseconds: 2 * patienceMilliseconds)
+    }
+
     /// Whether datagrams stand in for the link to the node.
     func standIn(for node: NodeID, now: Instant) -> Bool {
+        if !unheardUntil.isEmpty, let end = unheardUntil[node], now < end { return true }
         guard let heard = heardAt[node] else { return false }
         let silence = now.milliseconds(since: heard)
         return silence >= patienceMilliseconds

@@ -45,6 +45,7 @@ package struct RaftMessageReader: Sendable {
                         let applied = (try? reader.read(UInt64.self, "applied index")) ?? 0
                         message?.appliedIndex = LogIndex(applied <= Int64.max ? applied : 0)
                     }
+                    if !reader.isAtEnd { message?.idleLoop = try? reader.read(UInt8.self, "loop") }
                 default: break
                 }
             }
@@ -62,9 +63,10 @@ extension RaftMessage {
         let start = bytes.count
         bytes.append(littleEndian: UInt32(0))
         encode(into: &bytes)
-        if appliedIndex > .zero {
+        if appliedIndex > .zero || idleLoop != nil {
             bytes.append(littleEndian: promiseMilliseconds)
             bytes.append(littleEndian: appliedIndex.rawValue)
+            if let idleLoop { bytes.append(idleLoop) }
         } else if promiseMilliseconds > 0 {
             bytes.append(littleEndian: promiseMilliseconds)
         }

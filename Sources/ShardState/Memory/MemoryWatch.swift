@@ -53,6 +53,8 @@ package struct MemoryWatch: Sendable {
     package var rules = EvictionRules()
     /// What is left for writes; `Int.max` without a limit.
     package var left = Int.max
+    /// ``left``, as the Raft groups were last told.
+    package var leftOfShards = Int.max
     /// What would be left if all went that may go.
     package var obtainable = Int.max
 

@@ -19,6 +19,9 @@ package struct ScriptHeadroom {
     /// Whether the last measurement is to be sent.
     package private(set) var isNoticeDue = false
 
+    /// This node's headroom, once it is known.
+    package var measured: Int? { measuredAt == nil ? nil : own }
+
     package init() {}
 
     /// Measures this node's headroom from what its data uses and may use (0: unlimited).

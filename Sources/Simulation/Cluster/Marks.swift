@@ -34,6 +34,8 @@ package struct Marks: Equatable, Sendable {
     package var failedSyncs = 0
     package var fullDisks = 0
     package var hungDisks = 0
+    /// How often a peer's silence woke sleeping shards.
+    package var missedHeartbeats = 0
     /// Writes refused because there was no room.
     package var diskRefusals = 0
     /// Leaderships offered to others because of a disk.
@@ -103,6 +105,7 @@ package struct Marks: Equatable, Sendable {
             ("recycled segments", recycledSegments), ("torn tails", tornTails),
             ("amnesiac starts", amnesiacStarts), ("failed syncs", failedSyncs),
             ("full disks", fullDisks), ("hung disks", hungDisks),
+            ("shards woken by silence", missedHeartbeats),
             ("disk refusals", diskRefusals), ("handovers", handovers),
             ("uses of the snapshot reserve", reserveUses),
             ("makeshift segments", makeshiftSegments),
@@ -154,6 +157,7 @@ package struct Marks: Equatable, Sendable {
         tickReads += statistics.tickReads
         fullDisks += statistics.fullDisks
         hungDisks += statistics.hungDisks
+        missedHeartbeats += statistics.missedHeartbeats
         diskRefusals += statistics.diskRefusals
         handovers += statistics.handovers
         stateChecks += statistics.stateChecks
@@ -195,6 +199,7 @@ package struct Marks: Equatable, Sendable {
         left.failedSyncs += right.failedSyncs
         left.fullDisks += right.fullDisks
         left.hungDisks += right.hungDisks
+        left.missedHeartbeats += right.missedHeartbeats
         left.diskRefusals += right.diskRefusals
         left.handovers += right.handovers
         left.reserveUses += right.reserveUses

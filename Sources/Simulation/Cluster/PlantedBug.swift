@@ -110,6 +110,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case freshnessUnanswered = "freshness-unanswered"
     case freshnessUnapplied = "freshness-unapplied"
     case staleReadMissesOwnWrite = "stale-read-misses-own-write"
+    case wakingRenewsLease = "waking-renews-lease"
+    case sleepsThroughSilence = "sleeps-through-silence"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -134,7 +136,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
             .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
-            .freshnessUnapplied, .staleReadMissesOwnWrite,
+            .freshnessUnapplied, .staleReadMissesOwnWrite, .wakingRenewsLease,
+            .sleepsThroughSilence,
         ]
         let ofFailovers: [Self] = [
             .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,
@@ -284,6 +287,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .freshnessUnapplied:
             "a follower with a backlog serves reads beyond their staleness bound"
         case .staleReadMissesOwnWrite: "a stale read misses its own connection's write"
+        case .wakingRenewsLease: "an idle shard's leader takes its lease for renewed when it wakes"
+        case .sleepsThroughSilence: "an idle shard doesn't wake when its leader falls silent"
         case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
         case .scriptInfoCountsHeap:
             "INFO in a script counts removed TTLs until a snapshot is loaded"
@@ -405,6 +410,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .freshnessUnanswered: .node(.freshnessUnanswered)
         case .freshnessUnapplied: .node(.freshnessUnapplied)
         case .staleReadMissesOwnWrite: .node(.staleReadMissesOwnWrite)
+        case .wakingRenewsLease: .raft(.wakingRenewsLease)
+        case .sleepsThroughSilence: .node(.sleepsThroughSilence)
         case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
         case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }

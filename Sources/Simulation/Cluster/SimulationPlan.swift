@@ -1,4 +1,5 @@
 package import Consensus
+import NodeProtocol
 package import Primitives
 package import Workloads
 
@@ -120,6 +121,12 @@ package struct SimulationPlan: Sendable {
     /// See ``LoopSettings/applyPauseMilliseconds``. It lets followers get ahead of their leaders.
     var applyPauseMilliseconds: Int {
         seed % 4 == 1 && seed < Self.firstMessageSeed && !plainDatabaseZero.isSharded ? 120 : 0
+    }
+
+    /// See ``LoopSettings/idleMilliseconds``. With the short times, shards sleep between the clients' requests.
+    var idleMilliseconds: Int {
+        if growth?.firstNodeCount ?? 0 > 0 { return LoopSettings.standardIdleMilliseconds }
+        return [20, 200, isDrill ? 60 : LoopSettings.standardIdleMilliseconds][Int(seed % 3)]
     }
 
     /// Draws the plan of `seed`.

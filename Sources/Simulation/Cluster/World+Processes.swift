@@ -141,6 +141,7 @@ extension World {
         settings.takesShortWay = takesShortWay
         settings.compactsRuns = plan.compactsRuns
         settings.delegationLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
+        settings.idleMilliseconds = plan.idleMilliseconds
         settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault
         return settings

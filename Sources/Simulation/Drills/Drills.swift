@@ -8,6 +8,7 @@ struct Drills {
     private static let roundCount = 40
     private static let scriptRoundCount = 4
     private static let readRoundCount = 3
+    private static let sleepRoundCount = 3
     private static let failoverRoundCount = 10
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
@@ -49,6 +50,11 @@ struct Drills {
         for round in 0..<Self.failoverRoundCount where world.isFaultless {
             key = "failover\(round)"
             loseLeaderOfRequests()
+            for client in DrillClients.numbers { disconnect(client) }
+        }
+        for round in 0..<Self.sleepRoundCount where world.isFaultless {
+            key = "sleep\(round)"
+            SleepDrill(self).run()
             for client in DrillClients.numbers { disconnect(client) }
         }
         world.changeScriptWorkLimit()
@@ -134,7 +140,7 @@ struct Drills {
         sleep(.milliseconds(50))
         world.perform(FaultStep.restore(paths: cuts))
         world.removeFirewalls()
-        if reply(to: reader) == .bulk(Array("old".utf8)) {
+        if replyUnlessClosed(to: reader) == .bulk(Array("old".utf8)) {
             world.violate("node \(old + 1) has read a value of \(key) after it was overwritten")
         }
         sleep(.seconds(2))
@@ -239,6 +245,16 @@ struct Drills {
         wait("a client has its reply") {
             reply = clients.takeReply(of: client)
             return reply != nil
+        }
+        return reply
+    }
+
+    /// For a client of a node that is cut off, which disconnects its clients after a while.
+    func replyUnlessClosed(to client: Int) -> Reply? {
+        var reply: Reply?
+        wait("a client has its reply, or is disconnected") {
+            reply = clients.takeReply(of: client)
+            return reply != nil || !clients.isConnected(client)
         }
         return reply
     }

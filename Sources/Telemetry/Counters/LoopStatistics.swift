@@ -86,6 +86,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// How often the disk became full, and hung.
     package var fullDisks = 0
     package var hungDisks = 0
+    /// How often a peer's silence woke sleeping shards.
+    package var missedHeartbeats = 0
     /// Writes, and reads that need an entry, refused because there was no room on the disk.
     package var diskRefusals = 0
     /// Writes refused because a node with the shard has too little memory left.

@@ -110,7 +110,11 @@ package enum MetricsText {
             $0.sample(UInt64(report.hostedGroupCount), [("state", "hosted")])
             $0.sample(UInt64(report.ledGroupCount), [("state", "led")])
             $0.sample(UInt64(report.haltedGroupCount), [("state", "halted")])
+            $0.sample(UInt64(report.idleGroupCount), [("state", "idle")])
         }
+        page.counter(
+            "missed_heartbeats_total", statistics.missedHeartbeats,
+            "Times that idle shards were woken because a peer's heartbeat was late.")
         page.metric(
             "replication_lag_entries", "gauge",
             "Follower lag in log entries, for groups led by this node."

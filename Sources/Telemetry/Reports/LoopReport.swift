@@ -24,6 +24,8 @@ package struct LoopReport: Sendable {
     package var ledGroupCount = 0
     /// Replicas that don't apply their log any further.
     package var haltedGroupCount = 0
+    /// Replicas of sleeping groups.
+    package var idleGroupCount = 0
     package var isLoading = false
     /// The keys of the shards that this node leads: of the sharded keyspace, and of the databases 0 to 15.
     package var sharded = DatabaseCounts()
@@ -130,6 +132,7 @@ package struct LoopReport: Sendable {
         hostedGroupCount += other.hostedGroupCount
         ledGroupCount += other.ledGroupCount
         haltedGroupCount += other.haltedGroupCount
+        idleGroupCount += other.idleGroupCount
         statistics.stateChecks += other.statistics.stateChecks
         statistics.stateDifferences += other.statistics.stateDifferences
         isLoading = isLoading || other.isLoading
@@ -160,6 +163,7 @@ package struct LoopReport: Sendable {
         if other.hindrance.rawValue > hindrance.rawValue { hindrance = other.hindrance }
         statistics.fullDisks += other.statistics.fullDisks
         statistics.hungDisks += other.statistics.hungDisks
+        statistics.missedHeartbeats += other.statistics.missedHeartbeats
         statistics.diskRefusals += other.statistics.diskRefusals
         statistics.abortedScripts += other.statistics.abortedScripts
         statistics.busyShards += other.statistics.busyShards

@@ -29,6 +29,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var recoveryWindow: RecoveryWindow?
     /// The node's ``LoopActivity/roundTrips``; `nil` from earlier releases.
     package var roundTrips: [Int]?
+    /// 1 from earlier releases.
+    package var loopCount = 1
 
     package init() {}
 }
@@ -95,6 +97,7 @@ extension NodeActivity {
         case databaseLoad = 1
         case recoveryWindow = 2
         case roundTrips = 3
+        case loopCount = 4
     }
 
     /// - Parameters:
@@ -158,6 +161,7 @@ extension NodeActivity {
             bytes.append(Section.roundTrips.rawValue)
             for count in roundTrips { bytes.append(littleEndian: UInt32(clamping: count)) }
         }
+        if loopCount > 1 { bytes += [Section.loopCount.rawValue, UInt8(clamping: loopCount)] }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -193,6 +197,7 @@ extension NodeActivity {
                 for _ in 0..<DatabaseID.wholeCount {
                     roundTrips?.append(Int(try reader.read(UInt32.self, "round trips")))
                 }
+            case .loopCount: loopCount = max(1, Int(try reader.read(UInt8.self, "event loops")))
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }
         }

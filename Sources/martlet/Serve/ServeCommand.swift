@@ -196,10 +196,20 @@ private struct NodeServer {
     ) async {
         var log = ReadinessLog()
         var progressLog = progressLog
+        var skipCount = 0
         while !Task.isCancelled {
             // So that it is measured again, for the other nodes.
             _ = source.folder.latest()
+            guard skipCount == 0 else {
+                skipCount -= 1
+                await source.tasks.sleep(milliseconds: 1000)
+                continue
+            }
             let report = try? await source.report()
+            // A report of many shards is costly, so a node that is ready looks less often.
+            if let report, log.hasBeenReady, report.missing.isEmpty, report.ownProgress == nil {
+                skipCount = report.shards.count / 32
+            }
             // While there is no cluster, the node itself says what it waits for.
             if let report, report.cluster.id != nil, report.stopping != true {
                 // A node that is not ready may only lack its next sample.
