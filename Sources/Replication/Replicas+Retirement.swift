@@ -46,8 +46,9 @@ extension Replicas {
         using services: inout LoopServices
     ) {
         let isMoved = quarantine == .movedAway
-        retired[group] = RetiredReplica(
-            replica: replica, quarantine: isMoved ? nil : quarantine.description)
+        // Without its ID, no later replica is known to be new. The node must ask for one if the shard returns.
+        let reason = !isMoved ? quarantine : replica == .unknown ? Quarantine.lost : nil
+        retired[group] = RetiredReplica(replica: replica, quarantine: reason?.description)
         haveQuarantinesChanged = true
         guard !isMoved else { return }
         services.outbox.log(

@@ -38,6 +38,23 @@ import Topology
         #expect(try #require(rig.inspect(2)?.replica) > lost)
     }
 
+    @Test("a shard that had moved away can return after the corruption") func movedAway() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1, loops: 2)
+        rig.link()
+        let shard = GroupID(1)
+        let original = try #require(rig.inspect(2)?.replica)
+        rig.propose(.moveReplica(shard, leaving: original, to: ClusterRig.nodeID(3)))
+        rig.advance(milliseconds: 3000)
+        rig.tell(2, loop: 1, .dropReplica(shard, original))
+        rig.advance(milliseconds: 100)
+        #expect(rig.inspect(2) == nil && rig.quarantines(2).isEmpty)
+
+        try rig.restartWithCorruptHead(2, loop: 1)
+        rig.advance(milliseconds: 1500)
+        // The control plane asks for the ID only of a replica that is reported.
+        #expect(rig.quarantines(2) == [.unknown])
+    }
+
     @Test("a lost metadata replica is not hosted again when a deposed leader answers first")
     func deposedLeader() throws {
         let rig = try ClusterRig()
