@@ -149,10 +149,10 @@ extension RaftGroup {
         // This replica's estimate has drifted during its sleep, and the candidate has seen later stamps.
         let hasMissedWaking = hasSleptSinceStamp && request.lastIndex > log.lastIndex
         let report =
-            if hasMissedWaking {
-                clock.reportSilence(now: now)
-            } else if request.lastTerm > log.lastTerm {
+            if request.lastTerm > log.lastTerm {
                 clock.report(toLogOf: request.lastTerm, now: now)
+            } else if hasMissedWaking {
+                clock.reportLowerBound(now: now)
             } else {
                 clock.report(now: now)
             }

@@ -247,7 +247,7 @@ package struct RaftGroup: Sendable {
 
     // MARK: Inputs
 
-    /// Lets time pass: called about every 10 ms, or every second while the group sleeps.
+    /// Lets time pass: called about every 10 ms, and rarely while the group sleeps.
     package mutating func tick(now: Moment, into effects: inout [RaftEffect]) {
         if isAsleep { return tickAsleep(now: now, into: &effects) }
         let isLate = now.boot.milliseconds(since: lastTick) > settings.electionMilliseconds / 2

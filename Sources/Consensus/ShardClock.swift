@@ -102,14 +102,18 @@ package struct ShardClock: Sendable {
     /// Unless this replica has heard that term's leader, its clock may be ahead of the one that deadlines rest on: that leader
     /// may have begun with stamps that came late. So it says only how much time has passed at most.
     package func report(toLogOf term: Term, now: Moment) -> ClockReport {
-        observedTerm < term ? reportSilence(now: now) : report(now: now)
-    }
-
-    /// A report that says only how much time has passed at most since this replica saw a stamp.
-    func reportSilence(now: Moment) -> ClockReport {
-        guard let observation else { return report(now: now) }
+        guard observedTerm < term, let observation else { return report(now: now) }
         let silence = now.boot.milliseconds(since: observation.instant)
         return .rebooted(lastStamp: 0, wallDifference: Int64(silence))
+    }
+
+    /// A report that is not ahead of the leader's clock after a long silence, even if the clocks' rates differ by a tenth.
+    func reportLowerBound(now: Moment) -> ClockReport {
+        guard let observation, case .running(let estimate) = report(now: now) else {
+            return report(now: now)
+        }
+        let silence = now.boot.milliseconds(since: observation.instant)
+        return .running(estimate: estimate - Int64(silence / 10))
     }
 
     /// Begins to lead: the clock goes on from what the voters of the election know.

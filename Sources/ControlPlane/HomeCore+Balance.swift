@@ -62,12 +62,14 @@ extension HomeCore {
             return
         }
         guard now.milliseconds(since: calmSince) >= settings.calmMilliseconds else { return }
-        let moves = Placement.leaderMoves(
+        let planned = Placement.leaderMoves(
             directory: directory, leaders: leaders, aliveNodes: alive, loads: growth.loads,
             policy: leaderPolicy, loopCounts: loopCounts,
             limit: max(settings.maxMoveCount, alive.count / 4, leaders.count / 32)
         )
-        .filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
+        var moves = planned.filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
+        // Half of an exchange would unbalance the load, and be undone.
+        if moves.count < planned.count { moves.removeAll { $0.reason == .loops } }
         balance.calmSince = now
         if moves.isEmpty { proposals.leadersRestUntil = endOfRest(from: now) }
         for move in moves {
@@ -224,6 +226,8 @@ extension HomeCore {
                 send(.distances(report), to: link.node, into: &effects)
             }
         }
+        guard now >= nextDeferralAt else { return }
+        nextDeferralAt = endOfRest(from: now)
         let policy = leaderPolicy
         let deferring: [GroupID] = ownReports.values.compactMap { report in
             let heirs = heirs(of: report.status, by: policy)

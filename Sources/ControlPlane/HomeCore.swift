@@ -76,6 +76,8 @@ package struct HomeCore: ~Copyable {
     var nextComparisonAt: Instant
     /// When the links, the absent nodes and ``probedPeers`` are worked out again; zero after a change of membership.
     var nextSurveyAt = Instant.zero
+    /// When the shards whose elections this node defers are worked out again.
+    var nextDeferralAt = Instant.zero
     /// The peers whose delays this node measures.
     var probedPeers: [NodeID] = []
     /// When a tick next does the duties of the metadata leader, which events do too.

@@ -36,8 +36,9 @@ extension Replicas {
 
     @inline(never)
     private mutating func makeView(of shard: ShardIndex, now: Moment) {
-        shards[shard].usedAt = now.boot
-        if shards[shard].raft.isAsleep { activate(shard) }
+        let isAsleep = shards[shard].raft.isAsleep
+        if !isPolling { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
+        if isAsleep { activate(shard) }
         let standing = shards[shard].raft.standing(now: now)
         let isSplitting = self.isSplitting(shard)
         let isReadable =

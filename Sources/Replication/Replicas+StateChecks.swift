@@ -14,17 +14,17 @@ extension Replicas {
         guard services.settings.stateCheckMilliseconds > 0, !isStopping,
             !roster.due.contains(where: { shards[$0].check.digest != nil }),
             let index = roster.due.first(where: {
-                isStateCheckDue($0, now: now, using: &services)
+                isStateCheckDue($0, now: now, services)
             })
         else { return }
         shards[index].stateCheckAt = now.boot
         appendCommand(Span<UInt8>(), at: .none, kind: .checkState, to: index, using: &services)
     }
 
-    private func isStateCheckDue(
-        _ index: ShardIndex, now: Moment, using services: inout LoopServices
-    ) -> Bool {
-        guard shards[index].isLeader,
+    func isStateCheckDue(_ index: ShardIndex, now: Moment, _ services: borrowing LoopServices)
+        -> Bool
+    {
+        guard shards[index].isLeader, services.settings.stateCheckMilliseconds > 0,
             now.boot.milliseconds(since: shards[index].stateCheckAt)
                 >= services.settings.stateCheckMilliseconds, let machine = shards[index].machine
         else { return false }

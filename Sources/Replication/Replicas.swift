@@ -123,6 +123,8 @@ package struct Replicas: ~Copyable {
 
     package var roster = TickRoster()
     var sharedHeartbeats: SharedHeartbeats
+    /// Set while periodic work asks for views, which must not keep shards awake.
+    package var isPolling = false
     /// Whether the loop has sent itself ``CoreMessage/continueInBackground``.
     var isBackgroundTurnDue = false
     /// Whether any shard may have work that no client waits for. Looked for after each tick, since to look at all shards

@@ -225,8 +225,8 @@ package struct Shard: ~Copyable {
     private(set) var haltIndex: LogIndex?
     /// What the replica can't read there; `nil` if the entry has crashed the process.
     private(set) var unknownPart: String?
-    /// When a request last asked for ``view``.
-    var usedAt = Instant.zero
+    /// Noted when a request asks for ``view``.
+    var use = ShardUse()
     /// Set when something that `groupStatus` reports has changed.
     package var hasNews = true
 

@@ -77,7 +77,7 @@ final class LoopShell {
     /// On a node's only loop, whose heap is that of all threads.
     private var hugePages: HugePages?
     private var timer: LoopTimer?
-    private var pacer: TickPacer
+    private var pacer = TickPacer()
     /// In regular ticks.
     private var tickCount = 0
     /// Since when this node hands over its leaderships, in order to stop; on loop 0.
@@ -109,7 +109,6 @@ final class LoopShell {
         self.loop = loop
         self.journal = journal
         hugePages = context.loopCount == 1 && journal != nil ? HugePages() : nil
-        pacer = TickPacer(electionMilliseconds: core.settings.raft.electionMilliseconds)
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets

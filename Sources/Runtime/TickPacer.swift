@@ -4,17 +4,10 @@ struct TickPacer {
     static let slowFactor = 5
     /// The regular ticks for which nothing must have happened.
     private static let patience = 50
-    /// With a shorter election timeout, shared heartbeats need regular ticks.
-    private static let leastElectionMilliseconds = 300
 
-    private let isEnabled: Bool
     private var mark: Int?
     private var idleTickCount = 0
     private(set) var isSlow = false
-
-    init(electionMilliseconds: Int) {
-        isEnabled = electionMilliseconds >= Self.leastElectionMilliseconds
-    }
 
     /// Takes the core's idle mark after a tick. Slowing begins only with `mayBegin`.
     ///
@@ -22,7 +15,7 @@ struct TickPacer {
     mutating func noteTick(mark: Int?, mayBegin: Bool) -> Bool {
         if noteEvent(mark: mark) { return true }
         idleTickCount += 1
-        guard isEnabled, !isSlow, mayBegin, idleTickCount > Self.patience else { return false }
+        guard !isSlow, mayBegin, idleTickCount > Self.patience else { return false }
         isSlow = true
         return true
     }

@@ -6,6 +6,19 @@ import Testing
 
 @testable import Replication
 
+@Suite("A shard stays awake") struct ShardUseTests {
+    @Test(
+        "briefly after a lone request, and as usual once another follows",
+        arguments: [([10_000, 10_005], 200), ([10_000, 11_000], 2_000), ([10_000, 15_000], 200)])
+    func patience(uses: [Int], expected: Int) {
+        var use = ShardUse()
+        for time in uses {
+            use.note(now: Instant.zero.advanced(milliseconds: time), isAsleep: true)
+        }
+        #expect(use.patience(usual: 2_000) == expected)
+    }
+}
+
 @Suite("Sleeping shards share one heartbeat per peer") struct SharedHeartbeatsTests {
     private static let peer = PeerLoop(node: NodeID(7), loop: 0)
 

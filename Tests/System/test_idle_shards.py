@@ -53,12 +53,21 @@ def test_deadlines_wake_a_shard(nodes):
     with Connection(port, 3) as client, Connection(port, 4) as worker, Connection(port, 5) as waiter:
         client.run("SET", "brief", "v", "PX", 5000)
         worker.run("LOCK.ACQUIRE", "lock", "first", "PX", 5000)
-        worker.socket.sendall(harness.request(["LOCK.ACQUIRE", "lock", "second", "PX", 1000, "WAIT", 50000]))
+        worker.socket.sendall(harness.request(["LOCK.ACQUIRE", "lock", "second", "PX", 1000, "BLOCK", 50000]))
         assert waiter.run("BLPOP", "nothing", 5) is None
         assert worker.reply() is not None
     # INFO reads the replicas' counts, and wakes no shard.
     with RawClient("127.0.0.1", port) as observer:
         wait_until(lambda: b"expires=1" not in observer.run("INFO", "keyspace"), 30, "the key has expired")
+
+
+def test_a_silent_pattern_subscriber_keeps_no_shard_awake_and_hears_the_next_event(nodes):
+    with Connection(nodes.nodes[0]["plain_port"]) as subscriber, Connection(nodes.nodes[1]["plain_port"]) as client:
+        client.run("CONFIG", "SET", "notify-keyspace-events", "E$")
+        subscriber.run("PSUBSCRIBE", "__keyevent@*")
+        wait_asleep(nodes)
+        client.run("SET", "heard", 1)
+        assert subscriber.reply() == [b"pmessage", b"__keyevent@*", b"__keyevent@0__:set", b"heard"]
 
 
 @pytest.mark.parametrize("how", [signal.SIGSTOP, signal.SIGKILL], ids=["hang", "crash"])

@@ -38,7 +38,7 @@ import Topology
         #expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
     }
 
-    @Test("as a cluster grows", arguments: [[3], [6], [9, 24], [12]], [4, 8])
+    @Test("as a cluster grows", arguments: [([3], 8), ([6], 4), ([9, 24], 8), ([12], 6)])
     func growth(sizes: [Int], loopCount: Int) {
         var cluster = GrowingCluster(3, labels: (0..<3).map(Self.zone))
         (cluster.facts.shardsPerNode, cluster.facts.loopCount) = (3, loopCount)

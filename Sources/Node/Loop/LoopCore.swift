@@ -118,7 +118,9 @@ package struct LoopCore: ~Copyable {
         replicas.proposeOwnEntries(now: now, using: &services)
         takeReplicaEvents(now: now)
         if subscribers.isActive {
+            replicas.isPolling = true
             aimFeeds(now: now)
+            replicas.isPolling = false
             subscribers.tick(now: now.boot, using: &services)
         }
         if subscribers.monitors.areThere, subscribers.tickMonitors(now: now.boot, using: &services)

@@ -6,8 +6,16 @@ import ShardState
 
 /// Connects the Raft groups to ``SharedHeartbeats`` and the ``TickRoster``.
 extension Replicas {
-    /// Whether no shard is active, and no blocked request has a timer.
-    package var isIdle: Bool { roster.isAllDormant && blocked.isIdle }
+    /// Whether slow ticks suffice: no shard is active, no blocked request has a timer, and no snapshot is due.
+    package var isIdle: Bool {
+        roster.isAllDormant && blocked.isIdle && !sharedHeartbeats.areFrequent
+            && snapshots.writers.isEmpty && !isSnapshotWanted
+    }
+
+    /// Whether something waits for snapshots of shards that may be dormant.
+    var isSnapshotWanted: Bool {
+        saves.status.isRunning || !copies.wanted.isEmpty || !journal.groupsToSnapshot.isEmpty
+    }
 
     /// Ticks a group, and lets it sleep if it is idle.
     mutating func tickGroup(_ index: ShardIndex, now: Moment, using services: inout LoopServices) {
@@ -16,7 +24,7 @@ extension Replicas {
         shards[index].raft.tick(now: now, into: &raftEffects)
         handleRaftEffects(of: index, now: now, using: &services)
         guard shards[index].raft.isAsleep else { return }
-        if hasPeriodicWork(index, now: now) {
+        if hasPeriodicWork(index, now: now) || isStateCheckDue(index, now: now, services) {
             roster.activate(index)
         } else {
             roster.makeDormant(index)
@@ -32,13 +40,17 @@ extension Replicas {
         else { return false }
         guard shards[index].isLeader else { return true }
         let unused = min(
-            now.boot.milliseconds(since: shards[index].usedAt),
+            shards[index].use.unusedMilliseconds(now: now.boot),
             Int(shards[index].stamp(now: now) - shards[index].appliedStamp))
-        guard unused >= least, !shards[index].hasToPropose else { return false }
+        guard unused >= shards[index].use.patience(usual: least), !shards[index].hasToPropose else {
+            return false
+        }
         let configuration = shards[index].raft.configuration
         // The first read after a sleep takes a round trip, so distant replicas wait longer: 1 s per millisecond by default.
         let commitTime = services.cluster.proximity.commitTime(among: configuration.voters)
-        guard unused >= least * commitTime / 2 else { return false }
+        guard unused >= shards[index].use.patience(usual: least * commitTime / 2) else {
+            return false
+        }
         guard let record = services.cluster.directory.shards[shards[index].group] else {
             return true
         }

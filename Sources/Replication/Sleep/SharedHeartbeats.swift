@@ -45,6 +45,9 @@ struct SharedHeartbeats {
 
     init(electionMilliseconds: Int) { self.electionMilliseconds = electionMilliseconds }
 
+    /// Whether this node or a peer has an election timeout that needs more than ten heartbeats a second.
+    var areFrequent: Bool { watches.values.contains { $0.intervalMilliseconds < 100 } }
+
     private var intervalMilliseconds: Int { electionMilliseconds / 3 }
     /// Leaves enough of the election timeout for a round trip between regions.
     private var patienceMilliseconds: Int { electionMilliseconds * 7 / 12 }

@@ -16,8 +16,7 @@ extension Replicas {
         else { return }
         let pinning = journal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
-        let isAnyWanted = !pinning.isEmpty || !copies.wanted.isEmpty || saves.status.isRunning
-        for index in roster.due(orAll: isAnyWanted) where !shards[index].isRetired {
+        for index in roster.due(orAll: isSnapshotWanted) where !shards[index].isRetired {
             let group = shards[index].group
             let isWanted =
                 shards[index].mustRenewSnapshot

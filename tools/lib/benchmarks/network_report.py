@@ -28,7 +28,7 @@ a core per node, and the median of several rounds. Compare sizes within a line: 
 - The share of two-node failures is computed from the placement, over all pairs of nodes in different zones.
 
 **Idle nodes** are empty and have default settings, except for `cluster.shards`. They are measured for {scale.IDLE_SECONDS} s, starting
-{scale.BALANCE_SECONDS + scale.IDLE_WAIT_SECONDS} s after every shard has a leader. A row says so if leaders still moved in the last {scale.IDLE_WAIT_SECONDS + scale.IDLE_SECONDS} s.
+{scale.BALANCE_SECONDS + scale.IDLE_WAIT_SECONDS} s after the last leadership has moved. A row says so if leaders still moved in the last {scale.IDLE_WAIT_SECONDS + scale.IDLE_SECONDS} s.
 
 **Distance** is simulated: a relay in user space delays each packet, and TCP uses CUBIC. The three nodes have default settings, but leaders don't
 follow the clients. Clients share a node's namespace, and the latencies of small requests are medians.

@@ -77,12 +77,10 @@ def idle_cost(made: hosts.Hosts) -> Result:
 
 
 def idle(shard_count: int, _: Options) -> Result:
-    """Doesn't wait for balanced leaders, which can take many minutes with 1,024 shards, but counts the leader changes."""
+    """Counts the leader changes too, because a cluster that still rebalances is not idle."""
     with hosts.created(3) as made:
         martlet_nodes.start(made, made.network.nodes, settings={"cluster.shards": shard_count})
-        martlet_nodes.shards()
-        time.sleep(BALANCE_SECONDS)
-        before = martlet_nodes.shards()
+        before = martlet_nodes.settle(made, BALANCE_SECONDS)
         cost = idle_cost(made)
         after = martlet_nodes.shards()
         return {**cost, "leaders": [sum(shard.leader == node for shard in after) for node in made.network.nodes],
