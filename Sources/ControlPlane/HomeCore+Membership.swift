@@ -8,7 +8,6 @@ extension HomeCore {
     mutating func carryOut(
         _ steps: [FoundingEffect], now: Moment, into effects: inout [HomeEffect]
     ) {
-        if !steps.isEmpty { nextSurveyAt = .zero }
         for step in steps {
             switch step {
             case .send(let message, let address):
@@ -26,6 +25,7 @@ extension HomeCore {
 
     private mutating func join(_ membership: Membership, into effects: inout [HomeEffect]) {
         gossip.setClusterID(membership.clusterID)
+        nextSurveyAt = .zero
         post(toEachLoop: .cluster(membership.clusterID), into: &effects)
         let host = CoreMessage.hostDirectory(
             membership.replica, membership.foundingConfiguration)
@@ -116,10 +116,11 @@ extension HomeCore {
         }
     }
 
-    /// Does the work that looks at every node: after a change of membership, and otherwise once a second.
+    /// Does the work that looks at every node: after a change of membership, and otherwise once a second for every ten nodes.
     mutating func surveyPeers(now: Instant, into effects: inout [HomeEffect]) {
         guard now >= nextSurveyAt else { return }
-        nextSurveyAt = now.advanced(milliseconds: settings.reportMilliseconds)
+        nextSurveyAt = now.advanced(
+            milliseconds: settings.reportMilliseconds * max(1, links.count / 10))
         updateLinks(into: &effects)
         tellAbsences(now: now, into: &effects)
         let present = links.map(\.node).filter { node in

@@ -242,7 +242,8 @@ package struct HomeCore: ~Copyable {
         var steps: [FoundingEffect] = []
         founding.persisted(now: now.boot, into: &steps)
         carryOut(steps, now: now, into: &effects)
-        updateLinks(into: &effects)
+        // Most writes only record a peer's progress, and there is one for each peer every minute.
+        if !steps.isEmpty || shownStarts != founding.identity.starts { updateLinks(into: &effects) }
     }
 
     /// A datagram as it came from the network.
