@@ -96,6 +96,16 @@ def test_followers_replace_a_lost_leader_without_a_request(nodes, how):
             assert [reader.reply() for reader in readers] == [b"new"] * 16
 
 
+def test_a_write_fits_as_soon_as_maxmemory_is_raised_even_with_rare_heartbeats():
+    with harness.cluster(settings=("raft.election-timeout=3s", "cluster.shards=1", "journal.segment-size=1mb")) as made:
+        with Connection(made.nodes[0]["plain_port"]) as client:
+            for _ in range(2):
+                client.run("CONFIG", "SET", "maxmemory", 1)
+                wait_until(lambda: all(idle_count(node) == 2 for node in made.nodes), 60, "the shard sleeps")
+                client.run("CONFIG", "SET", "maxmemory", 0)
+                assert client.run("SET", "fits", 1) == b"OK"
+
+
 def test_each_of_four_event_loops_leads_a_shard():
     with harness.cluster(settings=("node.loops=4", "cluster.shards=8", "cluster.join-delay=1s", "journal.segment-size=1mb")) as made:
         def leading_loops():

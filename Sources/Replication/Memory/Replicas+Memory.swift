@@ -62,6 +62,7 @@ extension Replicas {
         }
         memory.compareWithLimit()
         let hasChanged = exchange(&memory.leftOfShards, with: memory.left) != memory.left
+        if hasChanged { sharedHeartbeats.noteMemoryChange() }
         // What a shard could evict, and its part of a quota, depend on the free memory.
         if hasChanged, memory.rules.evicts || memory.rules.hasQuota { roster.sweepSoon() }
         // A follower counts, answers the next heartbeat, and that answer stands until the one after.

@@ -71,8 +71,9 @@ extension Replicas {
     /// Prepares a sleeping shard for requests.
     @inline(never)
     mutating func activate(_ index: ShardIndex) {
+        let wasDormant = roster.isDormant(index)
         roster.activate(index)
-        if scriptHeadroom.measured != nil {
+        if wasDormant, scriptHeadroom.measured != nil {
             let members = shards[index].raft.configuration.members
             shards[index].local.scriptMemoryLimit = scriptHeadroom.limit(
                 beside: members.map(\.node))
