@@ -116,6 +116,17 @@ private func subscriber(
         #expect(!isRight(inTurn, subscriber([0, 1, 2], from: 25)))
     }
 
+    @Test(
+        "unless the subscription waited, and the clocks that dated it drift by that much",
+        arguments: [(UInt64(0), false), (4_000, false), (6_000, true)])
+    func drifting(partsPerMillion: UInt64, isAllowed: Bool) {
+        var (drifting, late) = (bound, subscriber([0, 1, 2], from: 25, at: 1_030))
+        (drifting.driftPartsPerMillion, late.confirmed) = (partsPerMillion, time(1_025))
+        let history = MessageHistory(
+            publications: inTurn, subscribers: [late], bound: drifting, settledAt: .seconds(20))
+        #expect((history.fault == nil) == isAllowed)
+    }
+
     @Test("a transaction that gave up waiting for the home is owed only in the end")
     func lateReply() {
         let messages = [message(10, 6_000, by: 1, key: "a"), message(7_000, 7_010, by: 1)]

@@ -114,6 +114,8 @@ final class World {
         clientStreams = Array(repeating: nil, count: clientCount)
         // The slowest packet takes sixteen times the mean.
         deliveryBound = DeliveryBound(inCalm: .milliseconds(60) + 16 * plan.weather.meanExtraDelay)
+        let drifts = plan.driftPartsPerMillion
+        deliveryBound.driftPartsPerMillion = UInt64((drifts.max() ?? 0) - (drifts.min() ?? 0))
         // A node's clock may be fast.
         deliveryBound.patienceForHome = .milliseconds(plan.unknownMilliseconds * 95 / 100)
         var clientAddresses: [Address] = []

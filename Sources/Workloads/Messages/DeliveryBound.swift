@@ -8,6 +8,8 @@ package struct DeliveryBound: Sendable {
     package var resumption: UInt64 = .seconds(5)
     /// After so long a transaction is answered though the home of its message hasn't been reached.
     package var patienceForHome: UInt64 = .seconds(5)
+    /// By how much the rates of two nodes' clocks differ. A subscription that has waited for its feed is dated by both.
+    package var driftPartsPerMillion: UInt64 = 0
     /// When nothing was wrong. Leaders may have handed over.
     package var calms: [ClosedRange<UInt64>] = []
     /// When nodes stood still, oldest first.
@@ -20,6 +22,12 @@ package struct DeliveryBound: Sendable {
         var bound = self
         bound.inTrouble += resumption
         return bound
+    }
+
+    /// The earliest time at which a subscription can take effect.
+    func earliestStart(of subscriber: SubscriberRecord) -> UInt64 {
+        let waited = subscriber.confirmed - min(subscriber.confirmed, subscriber.asked)
+        return subscriber.asked - min(subscriber.asked, waited / 1_000_000 * driftPartsPerMillion)
     }
 
     /// By when `node` must have told its clients of what was done at `time`.

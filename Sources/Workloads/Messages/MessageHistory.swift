@@ -69,7 +69,9 @@ struct MessageHistory {
                 return "\(subscriber) got \(text(message)), which was refused or never committed"
             }
             // After a split, a sharded channel's feed starts at the split for all of a node's subscribers.
-            if takenBy(publications[message]) < subscriber.asked, !delivery.subject.hasPrefix("{") {
+            if takenBy(publications[message]) < bound.earliestStart(of: subscriber),
+                !delivery.subject.hasPrefix("{")
+            {
                 return "\(subscriber) got \(text(message)), which preceded its SUBSCRIBE"
             }
         }
