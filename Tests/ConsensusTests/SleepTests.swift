@@ -82,7 +82,8 @@ import Testing
 
     @Test("and a voter that missed its waking doesn't move the clock ahead") func drift() {
         var cluster = Self.idle()
-        // Replica 3's clock gains a second.
+        // Replica 3's clock gains a second in twenty.
+        cluster.run(20_000)
         cluster.tick(3, 1_000)
         _ = cluster.propose(1, "a")
         cluster.settle(cut: [3])
