@@ -64,7 +64,8 @@ extension Replicas {
             return viewAudit.compare(
                 shards[shard].view, with: fresh, of: shards[shard].group, now: now.boot)
         }
-        (shards[shard].view, shards[shard].viewTurn) = (fresh, tag)
+        // A polled view is not cached, or the next request would not be noted as a use.
+        (shards[shard].view, shards[shard].viewTurn) = (fresh, isPolling ? 0 : tag)
     }
 
     /// The first key of a client's request that is a sharded stream's, going by what is applied.

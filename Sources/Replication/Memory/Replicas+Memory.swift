@@ -25,6 +25,7 @@ extension Replicas {
         (memory.allowance, memory.rules) = (Allowance(limit: limit), rules)
         evictor.adopt(rules)
         roster.sweepSoon()
+        sharedHeartbeats.noteMemoryChange()
         for index in shards.indices {
             let local = shards[index].local
             for database in local.memory.databases.keys {
@@ -62,7 +63,6 @@ extension Replicas {
         }
         memory.compareWithLimit()
         let hasChanged = exchange(&memory.leftOfShards, with: memory.left) != memory.left
-        if hasChanged { sharedHeartbeats.noteMemoryChange() }
         // What a shard could evict, and its part of a quota, depend on the free memory.
         if hasChanged, memory.rules.evicts || memory.rules.hasQuota { roster.sweepSoon() }
         // A follower counts, answers the next heartbeat, and that answer stands until the one after.

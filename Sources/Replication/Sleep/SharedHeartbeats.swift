@@ -33,11 +33,11 @@ struct SharedHeartbeats {
         var sentAt: Instant?
         var intervalMilliseconds: Int
         var memoryLeft: Int?
-        /// Whether this node's free memory has changed since ``sentAt``.
+        /// Whether this node's memory limit has changed since ``sentAt``.
         var hasNews = false
     }
 
-    /// The least time between two heartbeats that report a change of the free memory.
+    /// The least time between two heartbeats that report a new memory limit.
     private static let newsMilliseconds = 25
 
     private let electionMilliseconds: Int
