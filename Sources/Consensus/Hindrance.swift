@@ -88,4 +88,10 @@ extension RaftGroup {
     package func followerNodes(withMemoryBelow byteCount: Int, now: Moment) -> [NodeID] {
         followers.filter { $0.memoryLeft < byteCount && isHeard($0, now: now) }.map(\.member.node)
     }
+
+    /// The nodes of a leader's reachable followers that have a memory limit and lack the entry at `index`.
+    package func limitedFollowerNodes(lacking index: LogIndex, now: Moment) -> [NodeID] {
+        followers.filter { $0.match < index && $0.memoryLeft < .max && isHeard($0, now: now) }
+            .map(\.member.node)
+    }
 }

@@ -1,10 +1,5 @@
 import Primitives
 
-extension ApplyLevel {
-    /// Idle shards sleep, and nodes abbreviate the reports that they repeat.
-    package static let idleShards: UInt16 = 15
-}
-
 /// The one heartbeat that an event loop sends another node's event loop for all shards that sleep between them.
 package struct SharedHeartbeat: Equatable, Sendable {
     /// The numbers go over the wire: append only.

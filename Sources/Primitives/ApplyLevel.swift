@@ -97,6 +97,10 @@ package enum ApplyLevel {
     package static let keySamples: UInt16 = 15
     /// Nodes report their round trips, replicas gather on few sets of nodes, and clients may allow stale reads.
     package static let proximity: UInt16 = 15
+    /// Idle shards sleep, and nodes abbreviate the reports that they repeat.
+    package static let idleShards: UInt16 = 15
+    /// Leaders report their shards' sizes to followers that lag.
+    package static let shardSizes: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

@@ -122,6 +122,29 @@ private final class Cache {
         cache.expectEqualStates()
     }
 
+    /// Before ``ApplyLevel/shardSizes``, the follower's reports leave out what it has not received.
+    @Test(
+        "a follower that answers heartbeats but gets no entries stays within its lower limit",
+        arguments: [EvictionPolicy.none, .allKeysLRU],
+        [ApplyLevel.shardSizes - 1, ApplyLevel.newest])
+    func laggingFollower(policy: EvictionPolicy, level: UInt16) throws {
+        let cache = try Cache(policy, level: level) { $0 == 2 ? Cache.limit : 4 * Cache.limit }
+        cache.write("{b}first", 0..<300)
+        cache.rig.delivers = { _, to, message in
+            if case .append = message.body { to != 2 } else { true }
+        }
+        let refused = cache.write("{b}k", 0..<700)
+        if policy != .none { #expect(refused == 0) }
+        cache.rig.delivers = { _, _, _ in true }
+        var most = 0
+        for _ in 0..<50 {
+            cache.rig.advance(milliseconds: 10)
+            most = max(most, cache.rig.memory(2).data)
+        }
+        #expect((most <= Cache.limit * 11 / 10) == (level == ApplyLevel.newest), "\(most) bytes")
+        cache.expectEqualStates()
+    }
+
     @Test("keys without a deadline stay under a volatile policy, and then writes are refused")
     func volatile() throws {
         let cache = try Cache(.volatileLRU)

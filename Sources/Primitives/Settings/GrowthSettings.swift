@@ -16,8 +16,8 @@ package struct GrowthSettings: Equatable, Sendable {
         shardsPerNode = table.declare(
             "cluster.shards-per-node", .integer(0...64), default: 3,
             """
-            Shards split until there are this many per node, up to 1024 in total; 0 disables it. Applies only \
-            with more nodes than cluster.replicas. See docs/capacity.md.
+            Shards split until there are this many per node, up to 1024 in total; 0 disables it. Applies \
+            with more nodes than cluster.replicas, or with many event loops. See docs/capacity.md.
             """)
         splitByteCount = table.declare(
             "cluster.split-size", .byteCount((1 << 20)...(1 << 40)), default: 512 << 20,

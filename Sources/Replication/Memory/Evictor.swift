@@ -36,7 +36,8 @@ package struct Evictor: ~Copyable {
         var asks: [(shard: ShardIndex, ask: ShardMemory.Ask)] = []
         var (spreads, measureCount, isStuck) = ([[KeyWorth]](), 0, false)
         for index in shards.indices {
-            let (local, applied) = (shards[index].local, shards[index].appliedIndex)
+            let local = shards[index].local
+            let applied = local.memory.missing.index ?? shards[index].appliedIndex
             // The shards with the coldest keys may be unable to give them up.
             if local.memory.wanted.waitedMilliseconds(now: now.boot) > stuckMilliseconds {
                 isStuck = true

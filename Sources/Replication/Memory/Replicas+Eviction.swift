@@ -7,6 +7,7 @@ extension Replicas {
     /// Counts memory, and does what it takes to have some left. Called with each tick.
     mutating func makeRoom(now: Moment, using services: inout LoopServices) {
         watchMemory(now: now, using: &services)
+        sendSizes(now: now, using: &services)
         guard memory.rules.evicts else { return }
         if memory.shortage > 0 { askForRoom(ofOtherNodes: true, now: now, using: &services) }
         sendNotices(now: now, using: &services)

@@ -115,7 +115,8 @@ extension Replicas {
         garbage -= local.memory.replacedByteCount
         // On its way to become data.
         let coming = shards[index].inFlightByteCount + machine.requestInParts.byteCount
-        memory.own.used += machine.memoryByteCount + garbage + coming
+        let held = machine.memoryByteCount + coming
+        memory.own.used += held + garbage + countMissing(index, beyond: held, now: now)
         memory.own.garbage += garbage
         if local.memory.reservations.byteCount > 0 {
             local.memory.reservations.release(
@@ -144,8 +145,22 @@ extension Replicas {
         for database in local.memory.databases.values {
             memory.own.evictable += database.evictableByteCount
         }
-        if memory.rules.evicts { memory.own.evictable += coming }
+        if memory.rules.evicts { memory.own.evictable += coming + local.memory.missing.byteCount }
         return coming
+    }
+
+    /// - Returns: How much a lagging replica will grow.
+    private mutating func countMissing(_ index: ShardIndex, beyond held: Int, now: Moment) -> Int {
+        let local = shards[index].local
+        let before = local.memory.missing.byteCount
+        local.memory.missing.measure(
+            ownByteCount: held, applied: shards[index].appliedIndex, now: now.boot)
+        let missing = local.memory.missing.byteCount
+        // A new or returning replica may lack more than can be evicted while a write waits. It then counts like a lowered limit.
+        if before == 0, missing > memory.limit / 16 {
+            memory.allowance = Allowance(limit: memory.limit)
+        }
+        return missing
     }
 
     /// The same by the sizes at the hand-over to a worker.

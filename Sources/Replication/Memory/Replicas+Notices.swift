@@ -25,6 +25,24 @@ extension Replicas {
         }
     }
 
+    /// Tells lagging followers how large their shards have become; see ``MissingData``.
+    mutating func sendSizes(now: Moment, using services: inout LoopServices) {
+        guard now.boot.milliseconds(since: memory.lagCheckedAt) >= MissingData.reportMilliseconds
+        else { return }
+        memory.lagCheckedAt = now.boot
+        for index in roster.due where shards[index].kind == .shard && shards[index].isLeader {
+            guard let machine = shards[index].machine, machine.level >= ApplyLevel.shardSizes
+            else { continue }
+            let applied = shards[index].appliedIndex
+            let earlier = exchange(&shards[index].local.memory.lagCheckIndex, with: applied)
+            for node in shards[index].raft.limitedFollowerNodes(lacking: earlier, now: now) {
+                send(
+                    .size(machine.memoryByteCount, index: applied), of: index, to: node,
+                    over: .consensus, using: &services)
+            }
+        }
+    }
+
     /// Works out what the replicas of each shard can give a script, and tells the others this node's part now and then.
     mutating func shareScriptHeadroom(now: Moment, using services: inout LoopServices) {
         guard
@@ -192,6 +210,8 @@ extension Replicas {
             machine.withKeyspace(of: database) {
                 $0.noteUses(ofHashes: hashes.span, time: time, seed: seed)
             }
+        case .size(let byteCount, let applied):
+            local.memory.missing.note(leaderByteCount: byteCount, after: applied, now: now.boot)
         case .consent(let consent): evictor.receive(consent, from: node, now: now.boot)
         case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
         case .reserve, .offer: break

@@ -33,12 +33,7 @@ struct SharedHeartbeats {
         var sentAt: Instant?
         var intervalMilliseconds: Int
         var memoryLeft: Int?
-        /// Whether this node's memory limit has changed since ``sentAt``.
-        var hasNews = false
     }
-
-    /// The least time between two heartbeats that report a new memory limit.
-    private static let newsMilliseconds = 25
 
     private let electionMilliseconds: Int
     private var sleepers = SortedMap<ShardIndex, Sleeper>()
@@ -140,7 +135,7 @@ struct SharedHeartbeats {
     /// Brings the next heartbeats forward, because leaders admit writes by the free memory that these report.
     mutating func noteMemoryChange() {
         for position in watches.keys.indices {
-            watches[valueAt: position].hasNews = true
+            watches[valueAt: position].sentAt = nil
             isAnyDue = true
         }
     }
@@ -174,7 +169,6 @@ struct SharedHeartbeats {
         var due: [(peer: PeerLoop, digest: UInt32)] = []
         for position in watches.keys.indices where Self.isDue(watches.values[position], now: now) {
             watches[valueAt: position].sentAt = now
-            watches[valueAt: position].hasNews = false
             due.append((watches.keys[position], watches.values[position].ledDigest))
         }
         return due
@@ -182,9 +176,7 @@ struct SharedHeartbeats {
 
     private static func isDue(_ watch: Watch, now: Instant) -> Bool {
         guard let sentAt = watch.sentAt else { return true }
-        if watch.hasNews, now.milliseconds(since: sentAt) >= newsMilliseconds { return true }
         // At multiples of the interval, like the control plane's messages, which then share a packet with it.
-        let interval = Int64(max(1, watch.intervalMilliseconds))
-        return now.wholeMilliseconds / interval > sentAt.wholeMilliseconds / interval
+        return now >= sentAt.next(multipleOf: max(1, watch.intervalMilliseconds))
     }
 }

@@ -21,6 +21,8 @@ package struct MemoryNotice: Equatable, Sendable {
         case reserve(LogIndex)
         /// The answer: the most that the sender's node can grant.
         case offer(ScriptGrant)
+        /// From the leader to a follower that lags, from ``ApplyLevel/shardSizes`` on: the shard's memory after the entry `index`.
+        case size(Int, index: LogIndex)
     }
 
     package var group: GroupID
@@ -61,6 +63,9 @@ package struct MemoryNotice: Equatable, Sendable {
         case .offer(let grant):
             begin(kind: 9, 0)
             grant.encode(into: &bytes)
+        case .size(let byteCount, let index):
+            begin(kind: 10, byteCount)
+            bytes.append(littleEndian: index.rawValue)
         }
         return bytes
     }
@@ -91,6 +96,7 @@ package struct MemoryNotice: Equatable, Sendable {
         case 8 where number == 0:
             content = .reserve(LogIndex(try reader.read(UInt64.self, "index")))
         case 9 where number == 0: content = .offer(try ScriptGrant(reading: &reader))
+        case 10: content = .size(number, index: LogIndex(try reader.read(UInt64.self, "index")))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

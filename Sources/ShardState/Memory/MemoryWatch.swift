@@ -82,6 +82,8 @@ package struct MemoryWatch: Sendable {
     package var hasFreed = false
     /// When leaders were last told what is wanted and what is obtainable.
     package var noticedAt = Instant.zero
+    /// When this loop last looked for lagging followers.
+    package var lagCheckedAt = Instant.zero
     /// Whether the log says that it is nearly full.
     package var isScarce = false
     /// How many writes were refused by the last report, and when the last one was first reported.

@@ -22,6 +22,9 @@ package struct ShardMemory {
     /// What is still to be freed of a state that a snapshot has replaced. It doesn't count toward `maxmemory`: the data has not
     /// grown, and the leader would refuse writes.
     package var replacedByteCount = 0
+    package var missing = MissingData()
+    /// On the leader: what it had applied when it last looked for lagging followers.
+    package var lagCheckIndex = LogIndex.zero
     package var pace = RequestPace()
     /// Writes that wait for room on a node: here, or on the leader.
     package var wanted = WantedRoom()
