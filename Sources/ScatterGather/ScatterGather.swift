@@ -20,7 +20,7 @@ package struct ScatterGather: ~Copyable {
         /// Execute the carriers' input. New carriers need forwarding state first.
         case run([SessionReference], areNew: Bool)
         /// Execute a request behind the carrier's earlier ones.
-        case append([[UInt8]], to: SessionIndex, isNew: Bool)
+        case append([UInt8], to: SessionIndex, isNew: Bool)
         case close([SessionReference])
         case scriptsDelivered(for: SessionReference, isComplete: Bool)
     }
@@ -136,7 +136,7 @@ package struct ScatterGather: ~Copyable {
             return scatter(plan, for: fanOut, now: now, using: &services)
         case .pass(let request, _):
             fanOut.merger = .step(step)
-            return pass(request.words, for: fanOut, now: now, using: &services)
+            return pass(request, for: fanOut, now: now, using: &services)
         }
     }
 
@@ -154,9 +154,9 @@ package struct ScatterGather: ~Copyable {
         return take(step, for: FanOut(ticket, row: row), now: now, using: &services)
     }
 
-    /// Sends a subrequest behind the client's earlier ones. Its reply is the command's.
+    /// Sends an encoded subrequest behind the client's earlier ones. Its reply is the command's.
     package mutating func pass(
-        _ words: [[UInt8]], for fanOut: FanOut, now: Moment, using services: inout LoopServices
+        _ request: [UInt8], for fanOut: FanOut, now: Moment, using services: inout LoopServices
     ) -> Effect {
         let known = pipeline(of: fanOut.client)
         let carrier = known ?? services.connections.open(.split, now: now)
@@ -166,7 +166,7 @@ package struct ScatterGather: ~Copyable {
         fanOut.configure(carrier, version: fanOut.ticket.version, using: &services)
         services.connections[carrier].database = fanOut.database
         entries[carrier].carried.append(fanOut)
-        return .append(words, to: carrier, isNew: known == nil)
+        return .append(request, to: carrier, isNew: known == nil)
     }
 
     /// Why a command on a sharded stream can't take its first step yet: it would overtake its client's earlier commands.

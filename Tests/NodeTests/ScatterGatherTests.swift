@@ -117,7 +117,7 @@ private func part(_ name: String) -> PartitionRequest {
     private let race = PartitionStep.awaitOne(of: [part("A"), part("B")]) { position, _, _ in
         .answer(.integer(Int64(position)))
     }
-    private let pass = PartitionStep.pass(part("A")) { .end(with: part("B")) }
+    private let pass = PartitionStep.pass(Array(resp(["A"]).utf8)) { .end(with: part("B")) }
 
     // MARK: Rounds
 

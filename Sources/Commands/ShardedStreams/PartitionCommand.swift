@@ -147,11 +147,28 @@ struct PartitionCommand: Sendable {
             throw CommandError("ERR the ID must be *: a sharded stream gives them itself")
         }
         let partition = try partition(of: request, options.fieldIndices(of: request))
-        return pass(self.request(partition))
+        let key = sharding.key(of: partition, home: stream.home)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(request.bytes.count + 32)
+        bytes.append(header: "*", Int64(request.count))
+        for index in 0..<request.count {
+            if index == keyIndex {
+                bytes.append(bulk: key.span)
+            } else {
+                bytes.append(bulk: request[index])
+            }
+        }
+        return pass(bytes)
     }
 
     private func pass(_ request: PartitionRequest) -> PartitionStep {
-        .pass(request) { [stream] in stream.lookAgain() }
+        var bytes: [UInt8] = []
+        bytes.append(request: request.words)
+        return pass(bytes)
+    }
+
+    private func pass(_ bytes: [UInt8]) -> PartitionStep {
+        .pass(bytes) { [stream] in stream.lookAgain() }
     }
 
     /// `STREAM.EVERY`: what had the same name until now may come to another partition.

@@ -13,8 +13,8 @@ package indirect enum PartitionStep: Sendable {
     case answer(Reply)
     /// One more is asked, in the client's protocol, and its reply is the command's.
     case end(with: PartitionRequest)
-    /// A partition does it all, and its reply is the command's, unless it says that there is no such partition.
-    case pass(PartitionRequest, otherwise: @Sendable () -> PartitionStep)
+    /// A partition does it all, and its reply is the command's, unless it says that there is no such partition. The request is encoded.
+    case pass([UInt8], otherwise: @Sendable () -> PartitionStep)
     /// The stream isn't the one that was known: the command is to be done like one on any key.
     case startAgain
     /// The same for a blocked reader, which continues with this request.
@@ -59,8 +59,10 @@ package struct ShardedStream: Sendable {
         guard sharding.isReady || use == .delete || use == .streamSet else {
             return .answer(.error(CommandError.streamIsGoing.text))
         }
-        let command = PartitionCommand(request, of: self, keyIndex: keyIndex)
         do throws(CommandError) {
+            // Copying the words would double the cost of relaying an entry.
+            let command = PartitionCommand(
+                use == .xadd ? [] : request.words, of: self, keyIndex: keyIndex)
             return switch use {
             case .home, .refused: throw .notOfShardedStreams(request, key: key)
             case .xadd: try command.add(request)

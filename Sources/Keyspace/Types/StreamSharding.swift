@@ -67,7 +67,11 @@ package struct StreamSharding: Equatable, Sendable {
     package func key(of partition: Int, home: SlotID) -> [UInt8] {
         let distance = partition * SlotID.count / partitionCount
         let slot = SlotID(UInt16((Int(home.rawValue) + distance) % SlotID.count))
-        var key = [UInt8(ascii: "{")] + slot.shortestTag + [UInt8(ascii: "}")]
+        var key: [UInt8] = []
+        key.reserveCapacity(PartitionKey.byteCount)
+        key.append(UInt8(ascii: "{"))
+        key.append(contentsOf: slot.shortestTag)
+        key.append(UInt8(ascii: "}"))
         key.append(holdsDeadLetters ? PartitionKey.deadLettersMark : PartitionKey.entriesMark)
         key.append(littleEndian: home.rawValue)
         key.append(littleEndian: incarnation)
@@ -93,7 +97,7 @@ package struct ShardedStreamOrigin: Hashable, Sendable {
 package enum PartitionKey {
     fileprivate static let entriesMark: UInt8 = 1
     static let deadLettersMark: UInt8 = 2
-    private static let byteCount = 15
+    fileprivate static let byteCount = 15
     private static let markIndex = 4
 
     package static func isOne(_ key: Span<UInt8>) -> Bool {

@@ -515,9 +515,9 @@ extension LoopCore {
         case .run(let carriers, let areNew):
             for carrier in carriers where areNew { forwarding.open(carrier.index) }
             for carrier in carriers { useInput(of: carrier.index, now: now) }
-        case .append(let words, let carrier, let isNew):
+        case .append(let request, let carrier, let isNew):
             if isNew { forwarding.open(carrier) }
-            use(words, of: carrier, now: now)
+            use(encoded: request, of: carrier, now: now)
         case .close(let carriers): close(carriers: carriers)
         case .scriptsDelivered(let client, let isComplete):
             scriptCache.finishDelivery(for: client, isComplete: isComplete)

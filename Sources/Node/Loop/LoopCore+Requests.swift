@@ -79,6 +79,11 @@ extension LoopCore {
     mutating func use(_ words: [[UInt8]], of index: SessionIndex, now: Moment) {
         var bytes: [UInt8] = []
         bytes.append(request: words)
+        use(encoded: bytes, of: index, now: now)
+    }
+
+    /// The same for an encoded request.
+    mutating func use(encoded bytes: [UInt8], of index: SessionIndex, now: Moment) {
         services.connections[index].receivedByteCount &+= bytes.count
         let mayBegin =
             services.connections[index].input.isEmpty

@@ -137,9 +137,9 @@ extension LoopCore {
             services.connections[index].forwardedByteCount = 0
         }
         services.connections[index].forwardedByteCount += request.bytes.count
-        let words = [request.copy(0), request.copy(1), request.copy(2)]
+        let bytes = [UInt8](copying: request.bytes)
         let fanOut = FanOut(services.connections.reserveReply(for: requester), row: row)
-        perform(gathers.pass(words, for: fanOut, now: now, using: &services), now: now)
+        perform(gathers.pass(bytes, for: fanOut, now: now, using: &services), now: now)
         return .accepted
     }
 
