@@ -36,6 +36,8 @@ package struct ImportSummary: Equatable, Sendable {
     package fileprivate(set) var modules: [String] = []
     /// Whether the file is the base of an AOF, whose later writes are in other files.
     package fileprivate(set) var isAOFBase = false
+    /// How many keys the source exempts from eviction.
+    package fileprivate(set) var exemptCount = 0
 
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
 
@@ -181,6 +183,7 @@ final class ImportedFile {
             switch item {
             case nil: return summary
             case .aofBase: summary.isAOFBase = true
+            case .evictionExemption: summary.exemptCount += 1
             case .library(let text): summary.libraries.append(text)
             case .moduleData(let name):
                 if !summary.modules.contains(name) { summary.modules.append(name) }

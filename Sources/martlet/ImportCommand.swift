@@ -150,6 +150,12 @@ struct ImportCommand: ParsableCommand {
                 "martlet: warning: \(name) is the base file of an AOF, and lacks all writes since the last rewrite. "
                     + AppendOnlyFiles.advice)
         }
+        if summary.exemptCount > 0 {
+            Console.error(
+                "martlet: warning: the source exempts \(counted(summary.exemptCount, "key")) from eviction (BLESS). "
+                    + "Martlet has no such flag: keep them in a database with the policy noeviction"
+            )
+        }
         for name in summary.modules {
             Console.error("martlet: left out: what the module \(name) has saved beside its keys")
         }

@@ -41,9 +41,39 @@ import Testing
         [[0xFE, 16], [0], text("far"), text("v")],
     ]
 
+    /// A string that holds a listpack.
+    private static func listpack(_ elements: String...) -> [UInt8] {
+        let body = elements.flatMap {
+            [0x80 | UInt8($0.utf8.count)] + $0.utf8 + [UInt8($0.utf8.count + 1)]
+        }
+        let byteCount = UInt8(body.count + 7)
+        return [byteCount, byteCount, 0, 0, 0, UInt8(elements.count), 0] + body + [0xFF]
+    }
+
+    /// The hash `{f: 1, g: 2}` in each encoding of Redis 8.10, after its template.
+    private static let compactHashes: [[[UInt8]]] = [
+        [
+            [0xF2, 5, 2], text("f"), text("g"), [29], text("h"), [0], listpack("f", "g"),
+            listpack("9", "1", "2"),
+        ],
+        [[30], text("h"), listpack("5", "1", "2")],
+        [[31], text("h"), [1, 2], text("f"), text("g"), text("1"), [0xC0, 2]],
+        [[0xF1, 32], text("h"), [5], text("1"), text("2")],
+    ]
+
+    /// The types that Redis 8.12 adds.
+    private static let foreignValues: [[[UInt8]]] = [
+        [[33], text("bitmap"), [9], text("roaring")],
+        [[34], text("tags"), Array(repeating: 1, count: 8), listpack("m", "0")],
+        [[35], text("bans"), Array(repeating: 1, count: 8), [2, 0], text("a"), [1], text("b")],
+        [[36], text("limit"), [0x81, 0, 0, 0, 1, 0, 0, 0, 0]],
+    ]
+
     /// A whole file; one that isn't sealed has no checksum.
-    private static func file(isSealed: Bool) -> [UInt8] {
-        var bytes = Array("REDIS0013".utf8) + records.joined().joined() + [0xFF]
+    private static func file(
+        isSealed: Bool, header: String = "REDIS0013", records: [[[UInt8]]] = records
+    ) -> [UInt8] {
+        var bytes = Array(header.utf8) + records.joined().joined() + [0xFF]
         bytes.append(littleEndian: isSealed ? crc64(bytes.span) : 0)
         return bytes
     }
@@ -142,6 +172,53 @@ import Testing
         #expect(readCount > 100 && (type < 2 || readCount < 190))
     }
 
+    @Test(
+        "a newer file's compact hashes are read, and its other new types are named",
+        arguments: ["REDIS0017", "REDIS0021"], [1, 5, 1000])
+    func newerRedis(header: String, chunkByteCount: Int) throws {
+        let plain = [
+            [4], Self.text("h"), [2], Self.text("f"), Self.text("1"), Self.text("g"),
+            Self.text("2"),
+        ]
+        let bytes = Self.file(
+            isSealed: true, header: header,
+            records: Self.compactHashes + Self.foreignValues + [plain])
+        let (summary, keys) = try read(bytes, chunkByteCount: chunkByteCount)
+        #expect(keys.count == 5 && keys.allSatisfy { $0.fingerprint == keys[4].fingerprint })
+        #expect(summary.exemptCount == 1)
+        #expect(
+            summary.leftOut.map { "\($0.count): \($0.reason)" } == [
+                "1: each holds a compressed bitmap", "2: each holds a set with member TTLs",
+                "1: each holds a GCRA rate limit",
+            ])
+    }
+
+    @Test("Valkey's path hashes are named", arguments: ["VALKEY081", "VALKEY090"])
+    func newerValkey(header: String) throws {
+        let paths = [
+            [23], Self.text("paths"), [1], Self.text("/a"), [1], Self.text("f"), Self.text("v"),
+        ]
+        let (summary, keys) = try read(
+            Self.file(
+                isSealed: true, header: header,
+                records: [paths, [[0], Self.text("k"), Self.text("v")]]))
+        #expect(summary.leftOut.map(\.reason) == ["each holds a path hash"] && keys.count == 1)
+    }
+
+    @Test("a compact hash must match a template that was defined once")
+    func wrongTemplates() {
+        let template = [[0xF2, 5, 1], Self.text("f")]
+        for record in [
+            [[30], Self.text("h"), Self.listpack("6", "1")],
+            [[30], Self.text("h"), Self.listpack("5", "1", "2")],
+            [[30], Self.text("h"), Self.listpack()], template,
+        ] {
+            #expect(
+                failure(of: Self.file(isSealed: true, records: [template, record])).contains(
+                    "damaged"))
+        }
+    }
+
     @Test("a file that is cut off anywhere, or has any byte changed, is refused") func damaged() {
         let bytes = Self.file(isSealed: true)
         for place in bytes.indices {
@@ -157,9 +234,12 @@ import Testing
             ([], "it is empty"), ([0x1F, 0x8B, 8], "gunzip"),
             (Array("*2\r\n$6\r\nSELECT".utf8), "AOF"),
             (Self.file(isSealed: true) + "*1\r\n".utf8, "as an AOF file has"),
-            (Array("REDIS0018".utf8), "version 18"), (BackupWriter.beginning, "martlet restore"),
+            (Array("VCS".utf8) + [1, 1, 0, 1, 4, 0x22], "rdbcompression"),
+            (BackupWriter.beginning, "martlet restore"),
             (Array("VALKEY080".utf8) + [0xF3], "a slot was moving"),
-            (Array("REDIS0017".utf8) + [30, 1, 0x6B], "RDB type 30 in version 17"),
+            (Array("VALKEY081".utf8) + [30, 1, 0x6B], "RDB type 30 in version 81"),
+            (Array("VALKEY081".utf8) + [0xF2], "forkless"),
+            (Array("REDIS0018".utf8) + [37, 1, 0x6B], "unknown type or opcode 37"),
         ]
         for (bytes, text) in cases { #expect(failure(of: bytes).contains(text), "\(text)") }
     }
@@ -170,7 +250,9 @@ import Testing
         var generator = SeededGenerator(seed: UInt64(seed))
         var readCount = 0
         for _ in 0..<1000 {
-            var bytes = Self.file(isSealed: false)
+            var bytes = Self.file(
+                isSealed: false,
+                records: seed % 2 == 0 ? Self.records : Self.compactHashes + Self.foreignValues)
             for _ in 0...generator.below(3) {
                 let place = generator.below(bytes.count)
                 switch generator.below(4) {

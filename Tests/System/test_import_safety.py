@@ -227,10 +227,19 @@ def test_rare_records_are_imported(target, connect, tmp_path):
     assert target.xlen("events") == 1 and target.xrange("events") == [(b"5-6", {b"f": b"v"})]
 
 
+def test_a_newer_file_is_imported_except_for_the_keys_that_are_named(target, connect, tmp_path):
+    records = [b"\xf2\x07\x02" + string(b"age") + string(b"name"),
+               b"\x21" + string(b"bits") + b"\x01" + string(b"roaring"),
+               b"\xf1\x20" + string(b"user") + b"\x07" + string(b"41") + string(b"Ann")]
+    _, text = martlet("import", rdb_file(tmp_path, b"".join(records)), *connect)
+    assert all(part in text for part in ("'bits'", "a compressed bitmap", "exempts 1 key")), text
+    assert target.keys() == [b"user"] and target.hgetall("user") == {b"age": b"41", b"name": b"Ann"}
+
+
 @pytest.mark.parametrize("record, parts", [
     (b"\xfe\x03\x02\x05tags\n\x02\x01a\x01a", ("type 2", "'tags\\x0a' in database 3")),
-    (b"\x1e\x06future", ("type 30", "'future'")),
-    (b"\x99\x00", ("opcode 153",))], ids=["duplicate member", "unknown type", "unknown opcode"])
+    (b"\x06\x06future", ("module", "'future'")),
+    (b"\x99\x00", ("opcode 153",))], ids=["duplicate member", "value without a length", "unknown opcode"])
 def test_an_unreadable_record_is_named(record, parts, tmp_path):
     status, text = martlet("import", rdb_file(tmp_path, record), "--verify")
     assert status == 65 and all(part in text for part in parts), text

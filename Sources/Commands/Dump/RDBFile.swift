@@ -21,6 +21,8 @@ package struct RDBFile {
         case moduleData(name: String)
         /// The file declares itself the base of a multi-part AOF.
         case aofBase
+        /// The next key is exempt from eviction.
+        case evictionExemption
     }
 
     /// Which keys come as ``Item/keys(_:database:expiredCount:)``.
@@ -49,6 +51,9 @@ package struct RDBFile {
     enum Opcode: UInt8 {
         /// Redis Enterprise: how recently the next key was used.
         case enterpriseRecency = 0x6B
+        case evictionExemption = 0xF1
+        /// In Valkey, a replicated command within a synchronization.
+        case hashTemplate = 0xF2
         case keyMetadata = 0xF3
         case slotSizes = 0xF4
         case library = 0xF5
@@ -67,8 +72,6 @@ package struct RDBFile {
 
     private static let headerByteCount = 9
     private static let firstVersionWithChecksum: UInt16 = 5
-    private static let moduleType: UInt8 = 7
-    private static let arrayType: UInt8 = 28
     /// Of ``RDBValue/byteCount``, which counts 16 bytes more for each number and string. No restore takes what has more.
     private static let valueByteLimit = 8 << 30
     /// What ends a file that a server has sent without its length. `redis-cli --rdb -` leaves it there.
@@ -79,7 +82,10 @@ package struct RDBFile {
 
     private let source: Source
     private let chunkByteCount: Int
+    /// The newest known version of the file's format that is no newer than the file. Servers add types, but keep those they have.
     private let version: UInt16
+    private var isValkeys: Bool { RDBType.isValkeys(version: version) }
+    private var templates = RDBHashTemplates()
     /// The part of the file that is here, where that begins, and the checksum of all before it.
     private var window: (bytes: [UInt8], offset: Int, checksum: UInt64)
     /// Where the next record begins.
@@ -99,10 +105,9 @@ package struct RDBFile {
             let name = ["REDIS", "VALKEY"].first(where: { header.starts(with: $0.utf8) }),
             let version = UInt16(String(decoding: header.dropFirst(name.count), as: UTF8.self))
         else { throw Failure("is no RDB file" + Self.guess(header)) }
-        guard RDBType.knows(version: version) else {
-            throw Failure("has RDB version \(version), which this Martlet doesn't know")
-        }
-        (self.source, self.chunkByteCount, self.version) = (source, chunkByteCount, version)
+        let newest = name == "VALKEY" ? RDBType.newestValkeyVersion : RDBType.newestRedisVersion
+        self.version = RDBType.knows(version: version) ? version : newest
+        (self.source, self.chunkByteCount) = (source, chunkByteCount)
         window = (header, 0, 0)
         transcoder = RDBTranscoder(batching)
     }
@@ -198,8 +203,16 @@ package struct RDBFile {
             let name = try reader.moduleName()
             try reader.skipModuleValue()
             return .moduleData(name: name)
+        case .evictionExemption:
+            guard !isValkeys else { throw .badFormat }
+            return .evictionExemption
+        case .hashTemplate:
+            guard !isValkeys else {
+                throw CommandError("ERR it has commands of a forkless synchronization; use SAVE")
+            }
+            try templates.define(from: &reader)
         case .keyMetadata:
-            guard !RDBType.isValkeys(version: version) else {
+            guard !isValkeys else {
                 throw CommandError("ERR it was saved while a slot was moving; save it again")
             }
             for _ in 0..<(try reader.count()) {
@@ -228,15 +241,11 @@ package struct RDBFile {
     ) throws(CommandError) -> Item {
         let name = try reader.string()
         let what: String
-        if byte == Self.moduleType {
-            what = "a value of the module type \(try reader.moduleName())"
-            try reader.skipModuleValue()
-        } else if byte == Self.arrayType, !RDBType.isValkeys(version: version) {
-            what = "an array"
-            try reader.skipArray()
+        if let foreign = try reader.skipForeignValue(type: byte, isValkeys: isValkeys) {
+            what = foreign
         } else {
             var value = RDBValue(byteLimit: RDBReader.noByteLimit)
-            try value.readForImport(type: byte, version: version, from: &reader)
+            try value.readForImport(type: byte, version: version, templates, from: &reader)
             if value.hasDistantDeadline {
                 what = RDBValue.distantField
             } else if value.byteCount > Self.valueByteLimit
@@ -288,6 +297,9 @@ package struct RDBFile {
     private static func guess(_ header: [UInt8]) -> String {
         if header.isEmpty { return ": it is empty" }
         if header.starts(with: [0x1F, 0x8B]) { return ": unpack it with gunzip first" }
+        if header.starts(with: "VCS".utf8) {
+            return ", but Valkey's compressed form. Save it with 'rdbcompression yes'"
+        }
         if ["*", "#TS:", "file "].contains(where: { header.starts(with: $0.utf8) }) {
             return ", but perhaps an AOF file. Have the server SAVE one"
         }
@@ -297,9 +309,9 @@ package struct RDBFile {
 
 extension RDBReader {
     /// A file's strings take at most 88 times its bytes.
-    fileprivate static let noByteLimit = Int.max / 2
+    static let noByteLimit = Int.max / 2
 
-    fileprivate mutating func string() throws(CommandError) -> [UInt8] {
+    mutating func string() throws(CommandError) -> [UInt8] {
         var strings = RDBStrings(byteLimit: Self.noByteLimit)
         let index = try string(into: &strings)
         return [UInt8](copying: strings[index])
@@ -313,35 +325,5 @@ extension RDBReader {
             Array("#!".utf8), engine, Array(" name=".utf8), name, [0x0A], try string(),
         ]
         return Array(parts.joined())
-    }
-
-    /// Nine letters of 6 bits, and a version of 10.
-    fileprivate mutating func moduleName() throws(CommandError) -> String {
-        let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-        let id = try length()
-        return String((0..<9).map { letters[Int(id >> (58 - 6 * UInt64($0)) & 63)] })
-    }
-
-    /// Each part says what it is, so no module is needed to find the end.
-    fileprivate mutating func skipModuleValue() throws(CommandError) {
-        while true {
-            switch try length(in: 0...5) {
-            case 0: return
-            case 1, 2: _ = try length()
-            case 3: _ = try skip(4)
-            case 4: _ = try skip(8)
-            default: _ = try string()
-            }
-        }
-    }
-
-    /// The count, perhaps where to insert, and for each element its index, a tag, and a number or a string.
-    fileprivate mutating func skipArray() throws(CommandError) {
-        let count = try count()
-        if try length(in: 0...1) == 1 { _ = try length() }
-        for _ in 0..<count {
-            _ = try length()
-            if 1...2 ~= (try length(in: 0...3)) { _ = try skip(8) } else { _ = try string() }
-        }
     }
 }

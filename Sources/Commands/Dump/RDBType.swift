@@ -28,10 +28,15 @@ enum RDBType: UInt8 {
     /// Bytes up to this one are taken for types, including those that Martlet can't read.
     static let lastAssigned: UInt8 = 36
 
-    static func isValkeys(version: UInt16) -> Bool { 80...82 ~= version }
+    static let newestRedisVersion: UInt16 = 17
+    static let newestValkeyVersion: UInt16 = 82
+
+    static func isValkeys(version: UInt16) -> Bool { 80...newestValkeyVersion ~= version }
 
     /// Whether the meaning of type bytes is known in a version of the format.
-    static func knows(version: UInt16) -> Bool { version <= 17 || isValkeys(version: version) }
+    static func knows(version: UInt16) -> Bool {
+        version <= newestRedisVersion || isValkeys(version: version)
+    }
 
     /// Tools write any version, so it only tells Valkey's own types from Redis's with the same number.
     init(_ byte: UInt8, version: UInt16) throws(CommandError) {

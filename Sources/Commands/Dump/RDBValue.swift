@@ -75,13 +75,20 @@ struct RDBValue {
 
     /// Like ``read(_:from:recountsStream:)``, but also accepts rare forms that Redis loads from files. `RESTORE` must keep refusing them: its
     /// effect is replicated, and has to be the same in every version.
-    mutating func readForImport(type byte: UInt8, version: UInt16, from reader: inout RDBReader)
+    mutating func readForImport(
+        type byte: UInt8, version: UInt16, _ templates: RDBHashTemplates,
+        from reader: inout RDBReader
+    )
         throws(CommandError)
     {
         // The release candidates of Redis 7.4 wrote these hashes, with absolute deadlines. Valkey's type 22 has another layout.
         if version >= 12, !RDBType.isValkeys(version: version) {
             if byte == 22 { return try readTimedFields(&reader, earliest: 1) }
             if byte == 23 { return try readPackedTimedFields(&reader) }
+            if RDBHashTemplates.types ~= byte {
+                (layout, stride) = (.hash, 2)
+                return try templates.readHash(type: byte, from: &reader, into: &strings)
+            }
         }
         try read(RDBType(byte, version: version), from: &reader, recountsStream: true)
     }
