@@ -36,6 +36,8 @@ package struct KeyChanges: Sendable {
     package private(set) var haveRemovedAll = false
     /// Why ``Keyspace/expireStep(now:limit:isMemoryFull:)`` or an eviction has made its changes.
     package internal(set) var dues: [(due: Due, key: [UInt8])] = []
+    /// The values of the keys among them that a capture rule wants.
+    package internal(set) var lastValues: [(key: [UInt8], value: CapturedValue)] = []
     private var changes: [Change] = []
     private var keys: [UInt8] = []
 
@@ -82,7 +84,7 @@ package struct KeyChanges: Sendable {
     package mutating func removeAll() {
         changes.removeAll(keepingCapacity: changes.count < 1 << 10)
         keys.removeAll(keepingCapacity: keys.count < 1 << 16)
-        if !dues.isEmpty { dues = [] }
+        if !dues.isEmpty { (dues, lastValues) = ([], []) }
         haveRemovedAll = false
     }
 }

@@ -53,6 +53,8 @@ package struct Keyspace: ~Copyable {
     package var halfLife = HalfLife.standard
     /// What has changed, for whoever listens.
     package var changes = KeyChanges()
+    /// The rules of the capture streams. It follows from the keys.
+    package internal(set) var captures = CaptureIndex()
     /// Entries of another era have yet to be written by the snapshot under way. Without a snapshot all
     /// entries are of this era.
     var era: UInt32 = 0
@@ -103,13 +105,13 @@ package struct Keyspace: ~Copyable {
         let removed = FlushedKeys(
             tables: tables.takeAll(), expiries: expiries,
             counts: (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount),
-            timedCount: timedCount, kept: kept)
+            timedCount: timedCount, kept: kept, captures: captures)
         if let undo { undo.value.didFlush(removed) } else { release(removed) }
         expiries.removeAll()
         defragmenter = Defragmenter()
         keyCount = 0
         (leaseCount, timedCount) = (0, 0)
-        kept = (0, 0)
+        (kept, captures) = ((0, 0), CaptureIndex())
         partitionCount = 0
         shardedStreamCount = 0
         byteCount = 0
@@ -133,6 +135,7 @@ package struct Keyspace: ~Copyable {
         for (index, table) in keys.tables.enumerated() { tables[index] = table }
         (expiries, kept, timedCount) = (keys.expiries, keys.kept, keys.timedCount)
         (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount) = keys.counts
+        captures = keys.captures
     }
 
     // MARK: Hot path
@@ -255,6 +258,7 @@ package struct Keyspace: ~Copyable {
                 }
             } else if !entry.isLease {
                 note(.keyEnded, dueOf: entry)
+                if !captures.isEmpty { done += keepLastValue(of: entry) >> 10 }
                 if partlyRestored != nil { dropPartlyRestored(ifHeldBy: entry) }
             }
             if isLast {
@@ -350,6 +354,7 @@ package struct Keyspace: ~Copyable {
         guard !entry.type.mayBeEvicted else { return }
         kept.count += difference
         kept.byteCount += difference * Self.accountedByteCount(entry)
+        if entry.type == .stream { indexCapture(of: entry, by: difference) }
     }
 
     static func accountedByteCount(_ entry: Entry) -> Int {
@@ -406,7 +411,7 @@ package struct Keyspace: ~Copyable {
         era = other.era
         swap(&keyCount, &other.keyCount)
         (leaseCount, timedCount) = (other.leaseCount, other.timedCount)
-        kept = other.kept
+        (kept, captures) = (other.kept, other.captures)
         partitionCount = other.partitionCount
         shardedStreamCount = other.shardedStreamCount
         swap(&byteCount, &other.byteCount)

@@ -190,4 +190,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case staleReadMissesOwnWrite
     /// Sleeping shards don't wake when their peer falls silent.
     case sleepsThroughSilence
+    /// The expiry of a key is not captured if a write finds the key expired.
+    case capturedEventLost
+    /// An expiry step captures its last event twice.
+    case capturedEventRepeated
 }

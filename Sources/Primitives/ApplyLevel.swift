@@ -101,6 +101,10 @@ package enum ApplyLevel {
     package static let idleShards: UInt16 = 15
     /// Leaders report their shards' sizes to followers that lag.
     package static let shardSizes: UInt16 = 15
+    /// `LMOVEM`, `ZMOVE` and their variants, `SUNIONCARD`, `SDIFFCARD`, and `MAXCOUNT` and `MAXSIZE` of stream reads.
+    package static let batchCommands: UInt16 = 15
+    /// `CAPTURE`, `FAIR` and `PAUSE` of `STREAM.SET`. From here on, the names and the order of keyspace events belong to the level.
+    package static let streamOptions: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

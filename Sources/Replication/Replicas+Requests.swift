@@ -51,7 +51,8 @@ extension Replicas {
             isLeader: standing.isLeader, term: standing.term,
             isPaused: standing.isTransferring || isSplitting, isHalted: shards[shard].isHalted,
             lacksRoom: standing.lacksRoom, memoryLeft: min(own, told), presentMemoryLeft: left,
-            certainRoom: shards[shard].local.memory.hasQuota ? 0 : left,
+            certainRoom: shards[shard].local.memory.hasQuota
+                || shards[shard].machine?.captureUse == .values ? 0 : left,
             hasLongRequest: shards[shard].longRequest != nil,
             holdsWrites: shards[shard].holdsWrites || writeGate.isPaused
                 || lacksReplicas(shard, now: now)
@@ -174,9 +175,15 @@ extension Replicas {
         {
             return .wait(.backlog(group))
         }
-        let estimate = services.executor.estimateGrowth(
+        var estimate = services.executor.estimateGrowth(
             row, request, on: shards[shard].ownedMachine, at: location,
             appliedStamp: shards[shard].appliedStamp, present: view.present)
+        let addsEvents =
+            shards[shard].ownedMachine.captureUse != .none
+            && services.executor.addCapturedEvents(
+                of: row, request, on: shards[shard].ownedMachine, in: location.database,
+                now: shards[shard].appliedStamp, pendingByteCount: shards[shard].inFlightByteCount,
+                to: &estimate)
         let growth = estimate.byteCount
         guard
             view.lacksRoom
@@ -207,7 +214,15 @@ extension Replicas {
         let byteCount = request.bytes.count + growth
         var isMemoryFull = terms.isMemoryFull
         if byteCount >= view.certainRoom - memory.awaitedGrowth {
-            let error = services.executor.memoryError(row, request)
+            let isExempt =
+                growth == 0
+                && services.executor.configuresStream(
+                    row, request, on: shards[shard].ownedMachine, in: location.database,
+                    now: shards[shard].appliedStamp)
+            let error =
+                isExempt
+                ? nil
+                : services.executor.memoryError(row, request) ?? (addsEvents ? .outOfMemory : nil)
             let room =
                 error == nil && !services.executor.table.rows[row].mayRunScript
                 ? Room.there
@@ -250,8 +265,8 @@ extension Replicas {
                 fault: services.settings.fault)
             return .accepted
         }
-        if services.executor.table.rows[row].mayGrow, services.executor.table.rows[row].isBudgeted,
-            !isMemoryFull
+        if services.executor.table.rows[row].mayGrow && services.executor.table.rows[row].isBudgeted
+            || addsEvents && estimate.scriptByteCount > 0, !isMemoryFull
         {
             reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
         }

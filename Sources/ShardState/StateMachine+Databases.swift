@@ -87,7 +87,10 @@ extension StateMachine {
             step.removedCount += keyspace.expiredCount - expiredCount
             step.removedFieldCount += keyspace.expiredFieldCount - fieldCount
             guard keyspace.changes.areHeard else { return }
-            step.changed.append(tellOwnChanges(of: &keyspace, in: database, work: &step.work))
+            step.changed.append(
+                tellOwnChanges(
+                    of: &keyspace, in: database, isMemoryFull: full.contains(database), now: now,
+                    work: &step.work))
         }
         run(&keyspace, .sharded)
         for (number, database) in numberedDatabases.enumerated() {
@@ -103,11 +106,16 @@ extension StateMachine {
     ///
     /// - Returns: Those that requests may wait for.
     func tellOwnChanges(
-        of keyspace: inout Keyspace, in database: DatabaseID, work: inout Int
+        of keyspace: inout Keyspace, in database: DatabaseID, isMemoryFull: Bool, now: Int64,
+        work: inout Int
     ) -> ChangedKeys {
-        if interest.wantsEvents {
-            local?.audience.tell(
-                KeyEvents.events(ofExpiry: keyspace.changes), in: database, work: &work)
+        if interest.wantsEvents || !keyspace.captures.isEmpty {
+            let events = KeyEvents.events(ofExpiry: keyspace.changes)
+            if interest.wantsEvents { local?.audience.tell(events, in: database, work: &work) }
+            let capture = ChangeCapture(after: keyspace.changes)
+            work += capture.append(
+                captured(events, areOfWrite: false), to: &keyspace, isMemoryFull: isMemoryFull,
+                now: now)
         }
         local?.audience.note(keyspace.changes, in: database)
         local?.audience.tellChangedKeys(by: nil, on: self)

@@ -77,6 +77,7 @@ extension StateMachine {
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
         child.noteShardedStreams()
+        child.noteCaptures()
     }
 
     /// Drops the heir, if there is one; the memory is freed later, in slices.

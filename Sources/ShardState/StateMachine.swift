@@ -135,12 +135,16 @@ package final class StateMachine {
     }
     private var storedLoggedMessages: [LoggedMessage] = []
 
+    /// Never less than the databases' rules need. It may be more, which only costs time.
+    package internal(set) var captureUse = CaptureUse.none { didSet { noteListeners() } }
+
     /// Whether anybody has to learn what a write does: looked at with each one.
     package private(set) var isHeard = false
 
     private func noteListeners() {
         isHeard =
             hasWaiters || !loggedMessages.isEmpty || interest.wantsKeys || interest.wantsEvents
+            || captureUse != .none
     }
     /// Writes applied since the start.
     package var changeCount = 0
@@ -205,6 +209,7 @@ package final class StateMachine {
         dropHeir()
         reader.finish(into: self)
         suspendExpiryOfFrozenKeys()
+        noteCaptures()
         (budget, grant) = (EntryBudget(), nil)
         mayHaveGarbage = true
         (isLoading, isReady) = (false, true)

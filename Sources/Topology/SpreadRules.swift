@@ -99,6 +99,14 @@ package struct SpreadRules: Equatable, Sendable {
         return found.map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// A rule that may put `key` on another shard than a key that begins with `start`, or take both from the home shard.
+    package func prefix(separating key: Span<UInt8>, fromKeysBeginning start: Span<UInt8>)
+        -> String?
+    {
+        let own = all.first { Self.matches(key, [$0]) }
+        return own.map { String(decoding: $0, as: UTF8.self) } ?? prefix(overlapping: start)
+    }
+
     /// Leading braces are skipped, so that `{stream}:dead` stays with its stream. The prefix `*` matches every key.
     private static func matches(_ key: Span<UInt8>, _ prefixes: [[UInt8]]) -> Bool {
         var start = 0

@@ -161,9 +161,10 @@ struct ExportCommand: ParsableCommand {
         case .staleTime: "cached values lose their stale time, and stay until the STALE period ends"
         case .scheduledEntries: "delayed and recurring stream entries are omitted"
         case .retention: "the retention settings of STREAM.SET are dropped"
+        case .capture: "capture streams keep their events, but receive no new ones"
         case .workQueue: "work queues become ordinary consumer groups, without automatic redelivery"
         case .unownedEntries:
-            "returned and held-back entries are pending for the consumer '\(RDBFormat.placeholderConsumer)' (use XAUTOCLAIM)"
+            "returned and held-back entries, and the backlog of fair queues, are pending for the consumer '\(RDBFormat.placeholderConsumer)' (use XAUTOCLAIM)"
         case .redrivenEntries: "redriven entries become visible to every group"
         case .producers: "IDMP and XCFGSET state is dropped (--format redis-8.8 keeps it)"
         case .unportableListpack:

@@ -128,6 +128,7 @@ struct UndoWorkload {
             LINSERT %k BEFORE %c %v, LSET %k 0 %v, LSET %k %d %v, LREM %k 0 %c, LTRIM %k 1 %t
             LTRIM %k -9 -2, LMOVE %k %k LEFT RIGHT, RPOPLPUSH %k %k, LMPOP 2 %k %k LEFT COUNT %d
             BLMPOP 0 1 %k RIGHT, SORT %k ALPHA LIMIT 0 9 STORE %k
+            LMOVEM %k %k LEFT LEFT COUNT %t OBO, BLMOVEM %k %k RIGHT LEFT 0 EXACTLY %d BULK
             """),
         .sets: list(
             """
@@ -141,6 +142,7 @@ struct UndoWorkload {
             ZREMRANGEBYRANK %k %d -3, ZREMRANGEBYRANK %k 0 150, ZREMRANGEBYSCORE %k %t %t
             ZADD z 0 %f 0 %f, ZREMRANGEBYLEX z [f2 [f7, ZRANGESTORE %k %k 0 9
             ZUNIONSTORE %k 2 z {t}2, ZINTERSTORE {t}1 2 %k z, ZDIFFSTORE {t}2 2 z %k
+            ZMOVE %k %k BYSCORE %d %t, BZMOVE %k %k MAX 0 COUNT %d, ZMOVEMEMBER %k %k MEMBERS 2 %f %f
             GEOADD g %d %d %c, GEORADIUS g 2 2 300 km STORE {t}1
             GEORADIUSBYMEMBER g %c 300 km STOREDIST {t}2
             GEOSEARCHSTORE {t}1 g FROMLONLAT 2 2 BYRADIUS 200 km
@@ -167,6 +169,8 @@ struct UndoWorkload {
                 STREAM.SET %k KEEP UNACKED, STREAM.SET %k KEEP ALL, XNACK %k %g FATAL IDS 3 %i %i %i
                 XNACK %k %g SILENT IDS 1 %i DELAY %t, XREADGROUP GROUP %g %c COUNT 3 STREAMS %k >
                 XNACK %k %g FATAL IDS 3 %i %i %i, STREAM.REDRIVE %k
+                STREAM.SET %k GROUP %g FAIR user, STREAM.SET %k GROUP %g NOFAIR RESUME, XTRIM %k MAXLEN %t
+                STREAM.SET %k GROUP %g PAUSE, STREAM.SET %k CAPTURE {t}%d, STREAM.SET %k NOCAPTURE
                 """),
     ]
 }

@@ -26,7 +26,8 @@ import Testing
                 "GROUP g MAXDELIVER 0", "GROUP g MAXPENDING 3", "GROUP g MAXPENDING 0",
                 "GROUP g RATE 3 100", "GROUP g RATE 0 0", "GROUP g PERKEY user 1",
                 "GROUP g PERKEY user 2", "GROUP g PERKEY shop 1", "GROUP g PERKEY user 0",
-                "GROUP h PERKEY user 1 ACKWAIT 30",
+                "GROUP h PERKEY user 1 ACKWAIT 30", "GROUP g FAIR user", "GROUP g FAIR shop",
+                "GROUP g NOFAIR RESUME", "GROUP g PAUSE", "GROUP g RESUME", "GROUP h FAIR user",
             ])
         }
 
@@ -43,6 +44,8 @@ import Testing
             case 14..<22:
                 return "XREADGROUP GROUP \(group) \(consumer) COUNT \(generator.below(4) + 1) "
                     + "STREAMS s >"
+            case 22 where generator.chance(percent: 50):
+                return "XREADGROUP GROUP \(group) \(consumer) MAXSIZE 200 STREAMS s >"
             case 22: return "XREADGROUP GROUP \(group) \(consumer) STREAMS s 0"
             case 23: return "XREADGROUP GROUP \(group) \(consumer) CLAIM 20 STREAMS s >"
             case 24..<28: return "XACK s \(group) \(id()) \(id())"
@@ -76,6 +79,8 @@ import Testing
         var second = CommandRunner()
         first.expiresFirst = seed % 2 == 0
         second.expiresFirst = first.expiresFirst
+        // At the first level, the options of later ones are refused.
+        if seed >= 5 { (first.level, second.level) = (ApplyLevel.newest, ApplyLevel.newest) }
         for number in 0..<3000 {
             let command = number == 0 ? "STREAM.SET s GROUP g PERKEY user 1" : script.next()
             let reply = first.run(command)

@@ -67,10 +67,11 @@ import Testing
         retention.longestAge = 300
         keyspace[stream].setRetention(retention)
         let consumer = keyspace[stream][group: 0].addConsumer(text("c").span, now: 1000)
-        var work = 0
+        var (work, budget) = (0, StreamReadBudget())
         for limit in [3, 9] {
             let ids = keyspace[stream].deliver(
-                from: 0, to: consumer, limit: limit, byteLimit: .max, mayWait: true, now: 1000,
+                from: 0, to: consumer, limit: limit, byteLimit: .max, &budget, mayWait: true,
+                now: 1000,
                 work: &work)
             if let last = ids.last {
                 keyspace[stream][group: 0].giveBack(last, deliveryCount: 1, now: 1001)

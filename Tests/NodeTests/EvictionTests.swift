@@ -145,6 +145,22 @@ private final class Cache {
         cache.expectEqualStates()
     }
 
+    @Test("every evicted key is captured once, and writes go on")
+    func capturedEvictions() throws {
+        let cache = try Cache(.allKeysLRU)
+        _ = cache.run(
+            "STREAM.SET", "{b}events", "CAPTURE", "{b}k", "EVENTS", "e", "VALUES", "9000", "MAXLEN",
+            "9000")
+        #expect(cache.write("{b}k", 0..<700) == 0)
+        cache.expectEqualStates()
+        let words = cache.run("XRANGE", "{b}events", "-", "+").split(separator: "\r\n")
+        let evicted = words.filter { $0.hasPrefix("{b}k") }.map(String.init)
+        #expect(evicted.count > 200 && evicted.count == 700 - cache.count("{b}k", 0..<700))
+        #expect(
+            Set(evicted).count == evicted.count && cache.run([["EXISTS"] + evicted]) == ":0\r\n")
+        #expect(!words.contains("value"))
+    }
+
     @Test("keys without a deadline stay under a volatile policy, and then writes are refused")
     func volatile() throws {
         let cache = try Cache(.volatileLRU)

@@ -56,6 +56,8 @@ INSTRUCTIONS = {
     "follower GET": 2810,
     "unpipelined follower GET": 25600,
 }
+# The last release has no change capture. Its limit is the write plus an XADD.
+LIMITS = INSTRUCTIONS | {"captured SET": INSTRUCTIONS["SET"] + INSTRUCTIONS["XADD"]}
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
 
@@ -284,7 +286,7 @@ def check_batches(node: Node, name: str, run_batch: Callable[[], None], requests
 
 def compare(name: str, rounds: list[tuple[int, pathlib.Path]], requests: int) -> None:
     least, file = min(rounds)
-    found, allowed = round(least / requests), INSTRUCTIONS[name]
+    found, allowed = round(least / requests), LIMITS[name]
     shown = ", ".join(f"{count / requests:.0f}" for count, _ in rounds)
     print(f"       {name}: {found} instructions a request, {allowed} in the table; rounds: {shown}")
     assert found > allowed / 2, f"{name}: {found} instructions a request are too few: valgrind doesn't see them all"
@@ -337,6 +339,24 @@ def numbered_database(servers: Servers) -> None:
     with RawClient("127.0.0.1", servers.counted.plain_port, TIMEOUT) as client:
         select_database(client, is_led_here=True)
         check(servers.counted, client, "standalone SET", PIPELINES["SET"](keys("1000")))
+
+
+@suite.test
+def captured(servers: Servers) -> None:
+    """a captured SET takes no more instructions than a SET and an XADD"""
+    with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
+        tag = tag_of_keys(client, are_led_here=True)
+        stream = f"{{{tag}}}events"
+
+        def prepare_round() -> None:
+            send(client, [["DEL", stream], ["STREAM.SET", stream, "CAPTURE", f"{{{tag}}}", "VALUES", "100"]], 1)
+            servers.counted.control("--zero")
+
+        pipeline = PIPELINES["SET"](keys(tag))
+        try:
+            check_batches(servers.counted, "captured SET", lambda: send(client, pipeline, 1), PIPELINE, prepare_round)
+        finally:
+            send(client, [["DEL", stream]], 1)
 
 
 @suite.test

@@ -83,6 +83,7 @@ enum End {
 
 extension CommandError {
     static let notPositive = CommandError("ERR value is out of range, must be positive")
+    static let noCount = CommandError("ERR count should be greater than 0")
     static let noKeyCount = CommandError("ERR numkeys should be greater than 0")
     static let negativeLimit = CommandError("ERR LIMIT can't be negative")
 }

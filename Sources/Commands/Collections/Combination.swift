@@ -41,6 +41,7 @@ struct Combination {
         guard use == .store else {
             return .read { keyspace, request, context, reply throws(CommandError) in
                 let combination = try Self(operation, type, use, request, keyspace, &context)
+                if combination.reachesLimit { return reply.integer(combination.limit) }
                 var members = try combination.members(request, keyspace, &context)
                 if use == .count { return reply.integer(min(members.count, combination.limit)) }
                 let layout = ScoreLayout(withScores: combination.withScores, reply.version)
@@ -151,6 +152,8 @@ struct Combination {
                 let given = try request[index].integer(from: 0, else: .negativeLimit)
                 limit = given == 0 ? .max : given
                 index += 1
+            } else if use == .count, operation == .union, word.equalsIgnoringCase("approx") {
+                continue
             } else {
                 throw .syntax
             }
@@ -158,6 +161,9 @@ struct Combination {
     }
 
     // MARK: The result
+
+    /// Whether one source of a union has as many members as are counted.
+    private var reachesLimit: Bool { operation == .union && sources.contains { $0.count >= limit } }
 
     /// About the most that the result takes.
     private var byteCount: Int {
@@ -226,7 +232,7 @@ struct Combination {
         } else {
             try context.willDo(commonWork: total * 64 + byteCount)
         }
-        for source in sources {
+        for source in sources where members.count < limit {
             let place = keyspace.locate(request[source.index], slot: context.slot, now: context.now)
             members.unite(
                 with: place, in: keyspace, weigh: { weighted($0, source).orZero }, combine: combine)

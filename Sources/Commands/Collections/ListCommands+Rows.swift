@@ -1,3 +1,5 @@
+import Primitives
+
 /// The rows of the commands on lists.
 extension ListCommands {
     static let rows: [Command] = [
@@ -11,6 +13,18 @@ extension ListCommands {
             flags: [.write, .denyOOM, .noScript, .blocking, .handsOut],
             keys: "RW access delete, RW insert", does: .write(.brief, .namedKeys, .moveElement),
             body: .write(PopCommands.move(isBlocking: true))),
+        Command(
+            """
+            BLMOVEM source destination <wherefrom: LEFT | RIGHT> <whereto: LEFT | RIGHT>
+            timeout:double
+            [how-many: <selector: COUNT count | EXACTLY exactly:integer> <ordering: OBO | BULK>]
+            """,
+            "As `LMOVEM`, or waits for enough elements.",
+            since: "8.10.0", group: .list, complexity: "O(N) for N elements moved.",
+            flags: [.write, .denyOOM, .blocking, .handsOut], keys: "RW access delete, RW insert",
+            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            does: .write(.long, .namedKeys, .moveElement),
+            body: .write(ListMove.body(isBlocking: true))),
         Command(
             "BLMPOP timeout:double numkeys key [key ...] <where: LEFT | RIGHT> [COUNT count]",
             "As `LMPOP`, or waits for elements.",
@@ -65,6 +79,18 @@ extension ListCommands {
             since: "6.2.0", group: .list, complexity: "O(1)", flags: [.write, .denyOOM, .handsOut],
             keys: "RW access delete, RW insert", does: .write(.brief, .namedKeys, .moveElement),
             body: .write(PopCommands.move(isBlocking: false), peek: PopCommands.peekMove)),
+        Command(
+            """
+            LMOVEM source destination <wherefrom: LEFT | RIGHT> <whereto: LEFT | RIGHT>
+            [how-many: <selector: COUNT count | EXACTLY exactly:integer> <ordering: OBO | BULK>]
+            """,
+            "Moves several elements from one list to another, and returns them in their new order.",
+            since: "8.10.0", group: .list, complexity: "O(N) for N elements moved.",
+            flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW insert",
+            level: ApplyLevel.batchCommands,
+            differs: Command.followsDocumentation + " A missing source always gives null.",
+            does: .write(.long, .namedKeys, .moveElement),
+            body: .write(ListMove.body(isBlocking: false), peek: ListMove.peek)),
         Command(
             "LMPOP numkeys key [key ...] <where: LEFT | RIGHT> [COUNT count]",
             "Takes elements from the first of the lists that has some.",

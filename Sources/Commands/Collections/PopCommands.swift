@@ -104,8 +104,7 @@ enum PopCommands {
         let end = try End(request[keys.upperBound], ofList: type == .list)
         var (count, next) = (1, keys.upperBound + 1)
         if next + 1 < request.count, request[next].equalsIgnoringCase("count") {
-            count = try request[next + 1].integer(
-                from: 1, else: CommandError("ERR count should be greater than 0"))
+            count = try request[next + 1].integer(from: 1, else: .noCount)
             next += 2
         }
         guard next == request.count else { throw .syntax }
@@ -164,7 +163,7 @@ extension ExecutionContext {
     ///
     /// A request that waits takes only from the key for which it has its turn: others may have waited longer for another
     /// one. And it goes on waiting while a key holds another type.
-    fileprivate mutating func firstKey(
+    mutating func firstKey(
         of type: ValueType, among indices: Range<Int>, of request: borrowing Request,
         in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Int? {
@@ -182,10 +181,11 @@ extension ExecutionContext {
         return nil
     }
 
-    /// Has the request wait for an element, if it has a time-out and may.
-    fileprivate mutating func wait(for type: ValueType, _ timeout: Int64?) -> Bool {
+    /// Has the request wait for an element, if it has a time-out and may. One that needs more elements waits in a line of its own.
+    mutating func wait(for type: ValueType, leastCount: Int = 1, _ timeout: Int64?) -> Bool {
         guard mayWait, let timeout else { return false }
-        report.wait = CommandReport.Wait(milliseconds: timeout, line: UInt64(type.rawValue))
+        let line = UInt64(min(leastCount - 1, 1 << 48)) << 8 | UInt64(type.rawValue)
+        report.wait = CommandReport.Wait(milliseconds: timeout, line: line)
         return true
     }
 }

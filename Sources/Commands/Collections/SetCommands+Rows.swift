@@ -1,3 +1,5 @@
+import Primitives
+
 /// The rows of the commands on sets.
 extension SetCommands {
     static let rows: [Command] = [
@@ -21,6 +23,14 @@ extension SetCommands {
             keys: "RO access", tips: "nondeterministic_output_order",
             does: .read(.long, .namedKeys, .follower),
             body: Combination.body(.difference, of: .set, .answer)),
+        Command(
+            "SDIFFCARD numkeys key [key ...] [LIMIT limit:integer]",
+            "Counts the members of the first set that none of the others has.",
+            since: "8.10.0", group: .set,
+            complexity: "A look-up in each other set for each member of the first.",
+            flags: [.readonly, .movableKeys], keys: "RO access", level: ApplyLevel.batchCommands,
+            differs: Command.followsDocumentation, does: .read(.long, .namedKeys, .follower),
+            body: Combination.body(.difference, of: .set, .count)),
         Command(
             "SDIFFSTORE destination key [key ...]",
             "Stores what `SDIFF` answers as a set.",
@@ -76,7 +86,8 @@ extension SetCommands {
             "Moves a member from a set to another.",
             since: "1.0.0", group: .set, complexity: "O(log N) for N members.",
             flags: [.write, .fast], keys: "RW access delete, RW insert",
-            does: .write(.brief, .namedKeys, .moveMember), body: .write(smove)),
+            does: .write(.brief, .namedKeys, .moveMember("srem", "sadd", .set)), body: .write(smove)
+        ),
         Command(
             "SPOP key [count]@3.2.0",
             "Takes members of a set at random.",
@@ -116,6 +127,14 @@ extension SetCommands {
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output_order",
             does: .read(.long, .namedKeys, .follower),
             body: Combination.body(.union, of: .set, .answer)),
+        Command(
+            "SUNIONCARD numkeys key [key ...] [APPROX] [LIMIT limit:integer]",
+            "Counts the members that any of the sets has.",
+            since: "8.10.0", group: .set, complexity: "O(N) for N members of all sets.",
+            flags: [.readonly, .movableKeys], keys: "RO access", level: ApplyLevel.batchCommands,
+            differs: Command.followsDocumentation + " The count is exact with `APPROX` too.",
+            does: .read(.long, .namedKeys, .follower),
+            body: Combination.body(.union, of: .set, .count)),
         Command(
             "SUNIONSTORE destination key [key ...]",
             "Stores what `SUNION` answers as a set.",

@@ -1,6 +1,16 @@
+import Primitives
+
 /// The rows of the commands on sorted sets.
 extension SortedSetCommands {
     static let rows: [Command] = [
+        Command(
+            "BZMOVE source destination <where: MIN | MAX> timeout:double [COUNT count]",
+            "As `ZMOVE`, or waits for members.",
+            since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
+            flags: [.write, .denyOOM, .blocking, .handsOut], keys: "RW access delete, RW update",
+            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
+            body: .write(SortedSetMove.body(isBlocking: true))),
         Command(
             "BZMPOP timeout:double numkeys key [key ...] <where: MIN | MAX> [COUNT count]",
             "As `ZMPOP`, or waits for members.",
@@ -104,6 +114,28 @@ extension SortedSetCommands {
             since: "2.8.9", group: .sortedSet, complexity: "O(log N) for N members.",
             flags: [.readonly, .fast], keys: "RO access",
             does: .read(.brief, .namedKeys, .follower), body: .read(count(by: .bytes))),
+        Command(
+            """
+            ZMOVE source destination
+            <where: MIN | MAX | <range: BYSCORE score-min:double score-max:double>> [COUNT count]
+            """,
+            "Moves members with their scores from one sorted set to another, and returns them.",
+            since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
+            flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW update",
+            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
+            body: .write(SortedSetMove.body(isBlocking: false), peek: SortedSetMove.peek)),
+        Command(
+            """
+            ZMOVEMEMBER source destination [condition: NX | XX]
+            <members: MEMBERS num-members:integer member [member ...]>
+            """,
+            "Moves named members with their scores from one sorted set to another, and returns them.",
+            since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
+            flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW update",
+            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
+            body: .write(MemberMove.body)),
         Command(
             "ZMPOP numkeys key [key ...] <where: MIN | MAX> [COUNT count]",
             "Takes members from the first of the sorted sets that has some.",

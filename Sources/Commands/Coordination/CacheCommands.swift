@@ -77,7 +77,7 @@ enum CacheCommands {
                 + " stale.",
             since: "0.1.0", group: .cache, complexity: "O(1)",
             flags: [.write, .blocking, .fast, .coordinates], keys: "RW access update",
-            does: .write(.brief, .namedKeys, .none), body: .write(fetch, peek: peekFetch)),
+            does: .write(.brief, .namedKeys, .expiryOnly), body: .write(fetch, peek: peekFetch)),
         Command(
             "CACHE.FILL key token:integer value PX ttl:integer [STALE stale:integer]",
             "Caches a string, if the token is still good.",

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The commands that limit how often something is done.

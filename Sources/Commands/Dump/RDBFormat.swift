@@ -43,6 +43,7 @@ package enum RDBFormat: String, CaseIterable, Sendable {
         var losses: [RDBLoss] = []
         if stream.scheduledCount > 0 { losses.append(.scheduledEntries) }
         if stream.retention != StreamRetention() { losses.append(.retention) }
+        if stream.isCapturing { losses.append(.capture) }
         if !streamType.includes(.streamWithProducers), RDBWriter.hasProducerState(stream, now: now)
         {
             losses.append(.producers)
@@ -97,6 +98,7 @@ package enum RDBLoss: Comparable, CaseIterable, Sendable {
     case staleTime
     case scheduledEntries
     case retention
+    case capture
     case workQueue
     case unownedEntries
     case redrivenEntries

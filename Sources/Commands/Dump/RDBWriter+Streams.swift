@@ -20,7 +20,7 @@ extension RDBWriter {
         throws(CommandError)
     {
         guard stream.scheduledCount == 0 else { throw .notDumpable("a stream's delayed entries") }
-        guard stream.retention == StreamRetention() else {
+        guard stream.retention == StreamRetention(), !stream.isCapturing else {
             throw .notDumpable("a stream's settings")
         }
         var elementCount = stream.count + stream.groupCount + stream.producerCounts.kept

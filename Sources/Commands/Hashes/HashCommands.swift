@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// Commands on hashes (Redis: "Hash commands").

@@ -7,7 +7,7 @@ extension KeyCommands {
     static let rename: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let source = context.locate(request[1], in: keyspace)
         guard source.isPresent else { throw .noSuchKey }
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         if !request[1].equals(request[2]) {
             try context.willMake(keyspace.renamedByteCount(at: source))
             var target = context.locate(request[2], in: keyspace)
@@ -20,7 +20,7 @@ extension KeyCommands {
     static let peekRename: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let source = context.locate(request[1], in: keyspace)
         guard source.isPresent else { throw .noSuchKey }
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         guard request[1].equals(request[2]) else { return false }
         reply.ok()
         return true
@@ -34,7 +34,7 @@ extension KeyCommands {
     static let renamenx: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let source = context.locate(request[1], in: keyspace)
         guard source.isPresent else { throw .noSuchKey }
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         var target = context.locate(request[2], in: keyspace)
         guard !target.isPresent else { return reply.integer(0) }
         try context.willMake(keyspace.renamedByteCount(at: source))
@@ -46,14 +46,19 @@ extension KeyCommands {
     static let peekRenamenx: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let source = context.locate(request[1], in: keyspace)
         guard source.isPresent else { throw .noSuchKey }
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         guard context.locate(request[2], in: keyspace).isPresent else { return false }
         reply.integer(0)
         return true
     }
 
     /// Two keys with the same holders would be two locks, and a key's name is part of what it promises.
-    private static func checkMayMove(_ place: borrowing Place) throws(CommandError) {
+    private static func checkMayMove(_ place: borrowing Place, in keyspace: borrowing Keyspace)
+        throws(CommandError)
+    {
+        if place.type == .stream, keyspace[keyspace.findStream(at: place)].isCapturing {
+            throw .notOfCaptureStreams("RENAME or COPY")
+        }
         guard let type = place.type, type == .lock || type == .once else { return }
         throw CommandError("ERR a key of the type \(type.name) can't be renamed or copied")
     }
@@ -63,7 +68,7 @@ extension KeyCommands {
     static let copy: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let replaces = try copyReplaces(request, in: context.database)
         let source = context.locate(request[1], in: keyspace)
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         var target = context.locate(request[2], in: keyspace)
         guard source.isPresent, replaces || !target.isPresent else { return reply.integer(0) }
         if !context.hasElementLimits {
@@ -79,7 +84,7 @@ extension KeyCommands {
     static let peekCopy: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let replaces = try copyReplaces(request, in: context.database)
         let source = context.locate(request[1], in: keyspace)
-        try checkMayMove(source)
+        try checkMayMove(source, in: keyspace)
         if source.isPresent,
             replaces || !context.locate(request[2], in: keyspace).isPresent
         {

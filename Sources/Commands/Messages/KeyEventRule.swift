@@ -1,6 +1,8 @@
 /// Which keyspace events a command causes, given what it has done to its keys (``KeyEvents``).
 package enum KeyEventRule: Sendable {
     case none
+    /// Only `expired`, if the command replaces a key whose time is over.
+    case expiryOnly
     /// The event for each key that is changed, and `del` if nothing is left of it.
     case change(String, EventClasses)
     /// `set` for each key, and `expire` if the request has given it a deadline.
@@ -16,7 +18,8 @@ package enum KeyEventRule: Sendable {
     /// `ltrim`, even if nothing is removed.
     case trim
     case moveElement
-    case moveMember
+    /// The event for the source, and the one for the destination.
+    case moveMember(String, String, EventClasses)
     /// A word behind the keys says from which end.
     case popOfSeveral
     case addScores

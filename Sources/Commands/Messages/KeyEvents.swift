@@ -142,7 +142,7 @@ package struct KeyEvents {
         let changed = keys.allSatisfy(\.isChanged) ? named : named.filter { keys[$0].isChanged }
         guard let first = changed.first, let last = named.last else { return }
         switch rule {
-        case .none: break
+        case .none, .expiryOnly: break
         case .change(let name, let eventClass): change(name, eventClass, first)
         case .set:
             let keepsDeadline = Self.has("keepttl", in: request, from: lastKeyIndex + 2)
@@ -162,9 +162,9 @@ package struct KeyEvents {
             let isToLeft = !hasEnds || request[4].equalsIgnoringCase("left")
             tell(isToLeft ? "lpush" : "rpush", .list, last)
             change(hasEnds && request[3].equalsIgnoringCase("left") ? "lpop" : "rpop", .list, first)
-        case .moveMember:
-            change("srem", .set, first)
-            if keys[last].isChanged { tell("sadd", .set, last) }
+        case .moveMember(let removal, let addition, let eventClass):
+            change(removal, eventClass, first)
+            if keys[last].isChanged { tell(addition, eventClass, last) }
         case .popOfSeveral: pop(from: first, end: request[lastKeyIndex + 1])
         case .addScores: change(addsToScore(request) ? "zincr" : "zadd", .sortedSet, first)
         case .incrementWithDeadline:

@@ -39,6 +39,23 @@ package struct EventClasses: OptionSet, Sendable {
     package var areOnlyRemovals: Bool { isSubset(of: Self.removals) }
     private static let removals = Self("KExe")
 
+    /// Reads `EVENTS` of `STREAM.SET`, which ignores the channels `K` and `E`.
+    init(captured text: String) throws(CommandError) {
+        self = Self(text).subtracting([.byKey, .byEvent])
+        guard !isEmpty, text.allSatisfy({ (Self.all + "nAKE").contains($0) }) else {
+            throw CommandError(
+                "ERR EVENTS must be letters of 'Ag$lshzxetdn', as in notify-keyspace-events")
+        }
+    }
+
+    /// The letters of the classes.
+    var text: String {
+        let letters = (Self.all + Self.others).enumerated().filter {
+            rawValue >> $0.offset & 1 == 1
+        }
+        return (try? Self.canonical(String(letters.map(\.element)))) ?? ""
+    }
+
     /// In the order in which Redis shows them; `A` stands for those.
     private static let all = "g$lshzxetd"
     /// Of these, Redis doesn't show the first beside an `A`.

@@ -97,37 +97,41 @@ extension PartitionCommand {
                 entries, lastIDs, now in
                 entries.isEmpty
                     ? read(
-                        after: lastIDs.min() ?? .smallest, options.count, until: deadline, version)
+                        after: lastIDs.min() ?? .smallest, options, until: deadline, version)
                     : answer(entries, version)
             }
         }
         guard id.is("$") else {
             return read(
-                after: try StreamID(argument: id), options.count, until: deadline, version)
+                after: try StreamID(argument: id), options, until: deadline, version)
         }
         return entries(from: .largest, to: .largest, limit: 1) { _, lastIDs, _ in
-            read(after: lastIDs.min() ?? .smallest, options.count, until: deadline, version)
+            read(after: lastIDs.min() ?? .smallest, options, until: deadline, version)
         }
     }
 
     private func read(
-        after last: StreamID, _ limit: Int, until deadline: Int64?, _ version: RESPVersion
+        after last: StreamID, _ options: StreamReadOptions, until deadline: Int64?,
+        _ version: RESPVersion
     ) -> PartitionStep {
         guard let next = last.next else { return .answer(.null) }
+        let limit = options.mostEntries
         return entries(from: next, to: .largest, limit: limit) { entries, lastIDs, now in
-            guard entries.isEmpty else { return answer(entries, version) }
+            guard entries.isEmpty else { return answer(fitting(entries, options), version) }
             guard let deadline, now < deadline else { return .answer(.null) }
             // `$` must keep its meaning, and the time keeps running.
             let resume: @Sendable (Int64) -> PartitionStep = { [key = stream.key] now in
                 let count = limit < .max ? ["COUNT", "\(limit)"] : []
-                let words =
-                    ["XREAD"] + count + ["BLOCK", Self.rest(until: deadline, now), "STREAMS"]
+                let size =
+                    options.totalByteCount < .max ? ["MAXSIZE", "\(options.totalByteCount)"] : []
+                let block = ["BLOCK", Self.rest(until: deadline, now), "STREAMS"]
+                let words = ["XREAD"] + count + size + block
                 return .resume(as: words.map { Array($0.utf8) } + [key, last.text])
             }
             // Some may have newer ones, which are answered once the others have got as far. That is soon.
             guard lastIDs.min() == lastIDs.max() else {
                 return pause(afterDeletion: resume) { _ in
-                    read(after: last, limit, until: deadline, version)
+                    read(after: last, options, until: deadline, version)
                 }
             }
             let requests = lastIDs.indices.map { partition in
@@ -140,7 +144,7 @@ extension PartitionCommand {
                 return stream.request(partition, words, keyIndex: 6)
             }
             return awaitOne(of: requests, afterDeletion: resume) { _, now in
-                read(after: last, limit, until: deadline, version)
+                read(after: last, options, until: deadline, version)
             }
         }
     }
@@ -174,7 +178,7 @@ extension PartitionCommand {
         let last = try StreamID(argument: request[options.idIndex(ofKey: keyIndex)])
         guard let next = last.next else { return answer([], version) }
         let (group, consumer) = (words[options.groupIndex], words[options.groupIndex + 1])
-        let limit = options.count
+        let limit = options.mostEntries
         let words =
             [Array("XPENDING".utf8), [], group, next.text]
             + ["+", "\(limit)"].map { Array($0.utf8) } + [consumer]
@@ -184,17 +188,23 @@ extension PartitionCommand {
                 return .answer(error)
             }
             var counts = [Int](repeating: 0, count: sharding.partitionCount)
-            for entry in PartitionMerge.byID(replies, limit: limit, isReversed: false) {
-                if let partition = entry.streamID.flatMap(sharding.partition) {
-                    counts[partition] += 1
-                }
+            var partitions = PartitionMerge.byID(replies, limit: limit, isReversed: false)
+                .compactMap { $0.streamID.flatMap(sharding.partition) }
+            // Only a partition knows its entries' sizes, so `MAXSIZE` takes the first run of one partition.
+            let size =
+                options.totalByteCount < .max ? ["MAXSIZE", "\(options.totalByteCount)"] : []
+            if !size.isEmpty {
+                partitions = partitions.prefix { [first = partitions.first] in $0 == first }
             }
+            for partition in partitions { counts[partition] += 1 }
             let requests = counts.indices.filter { counts[$0] > 0 }.map { partition in
                 let words =
                     [Array("XREADGROUP".utf8), Array("GROUP".utf8), group, consumer]
-                    + ["COUNT", "\(counts[partition])", "STREAMS", ""].map { Array($0.utf8) }
+                    + (["COUNT", "\(counts[partition])"] + size + ["STREAMS", ""]).map {
+                        Array($0.utf8)
+                    }
                     + [last.text]
-                return stream.request(partition, words, keyIndex: 7)
+                return stream.request(partition, words, keyIndex: 7 + size.count)
             }
             return stream.ask(requests) { replies, _ in
                 if let error = PartitionMerge.error(in: replies, ofWrite: true) {
@@ -250,6 +260,14 @@ extension PartitionCommand {
         return .awaitOne(of: [stream.request(0, words, keyIndex: 4)]) { _, reply, now in
             reply.isOfGonePartition ? stream.awaitDeletion(then: afterDeletion) : then(now)
         }
+    }
+
+    /// The first entries, as far as `MAXSIZE` allows.
+    private func fitting(_ entries: [Reply], _ options: StreamReadOptions) -> [Reply] {
+        var budget = options.budget
+        guard budget.limitsSize else { return entries }
+        budget.beginStream(keyByteCount: stream.key.count)
+        return Array(entries.prefix { budget.admit(byteCount: $0.entryByteCount) })
     }
 
     /// What a reader gets.
@@ -317,5 +335,21 @@ private struct GroupReadingOfPartitions: Sendable {
             }
             return take(from: found, missCount: 1)
         }
+    }
+}
+
+extension StreamReadOptions {
+    /// How many entries the partitions are asked for: none takes fewer than 29 bytes, unless it was deleted.
+    fileprivate var mostEntries: Int {
+        totalByteCount < .max ? min(count, totalByteCount / 29 + 1) : count
+    }
+}
+
+extension Reply {
+    /// What an entry, or a part of it, takes in RESP2.
+    fileprivate var entryByteCount: Int {
+        if case .bulk(let bytes) = self { return StreamReadBudget.byteCount(ofString: bytes.count) }
+        guard let elements else { return 5 }
+        return elements.reduce("*\(elements.count)\r\n".utf8.count) { $0 + $1.entryByteCount }
     }
 }

@@ -89,7 +89,7 @@ enum PartitionMerge {
         switch name {
         // The same everywhere, or that of all together.
         case "name", "keep", "backoff", "rate", "perkey", "ackwait", "maxlen", "maxage",
-            "maxdeliver", "maxpending", "idmp-duration", "idmp-maxsize":
+            "maxdeliver", "maxpending", "capture", "fair", "idmp-duration", "idmp-maxsize":
             return values[0]
         case "last-generated-id", "max-deleted-entry-id", "last-entry":
             return values.max { ($0.streamID ?? .smallest) < ($1.streamID ?? .smallest) } ?? .null
@@ -100,7 +100,8 @@ enum PartitionMerge {
         case "recorded-first-entry-id":
             let first = values.compactMap(\.streamID).filter { $0 > .smallest }.min()
             return .bulk((first ?? .smallest).text)
-        case "seen-time", "active-time": return numbers.max().map { .integer($0) } ?? .null
+        case "seen-time", "active-time", "paused":
+            return numbers.max().map { .integer($0) } ?? .null
         case "idle", "inactive":
             return .integer(numbers.filter { $0 >= 0 }.min() ?? -1)
         case "groups", "consumers":

@@ -25,8 +25,8 @@ package enum PartitionRequests {
         row(
             """
             PARTITION-AWAIT <group_consumer: GROUP group consumer> [COUNT count]
-            [BLOCK milliseconds] [CLAIM min-idle-time:integer] [NOACK] STREAMS key [key ...]
-            id [id ...]
+            [MAXCOUNT maxcount:integer] [MAXSIZE maxsize:integer] [BLOCK milliseconds]
+            [CLAIM min-idle-time:integer] [NOACK] STREAMS key [key ...] id [id ...]
             """, flags: [.readonly, .blocking, .movableKeys], .read(awaitEntries)),
     ]
 

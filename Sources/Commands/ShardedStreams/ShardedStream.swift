@@ -223,6 +223,7 @@ package struct ShardedStream: Sendable {
     private func set(_ request: borrowing Request) throws(CommandError) -> PartitionStep {
         let settings = try Self.settings(of: request)
         guard settings.partitions == nil else { return try Self.make(request) }
+        guard settings.prefixIndex == nil else { throw .shardedCapture }
         guard sharding.isReady else { throw .streamIsGoing }
         return PartitionCommand(request, of: self, keyIndex: 1).changeAll { _ in .simple("OK") }
     }

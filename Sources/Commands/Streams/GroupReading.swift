@@ -15,6 +15,8 @@ struct GroupReading {
     private var claimed = SmallArray<ClaimedEntry>()
     /// Those that it gets of its own, or new ones.
     private var ids = SmallArray<StreamID>()
+    /// Whether `MAXCOUNT` or `MAXSIZE` left no room for an entry. An empty history would then be a wrong answer.
+    private var isCrowdedOut = false
 
     /// So long after a consumer was seen last, it counts as seen again though there is nothing for it: each time
     /// takes an entry of the log.
@@ -97,7 +99,8 @@ struct GroupReading {
             count = newRange(in: keyspace[place]).map { keyspace[place].count(in: $0) } ?? 0
             if isQueue {
                 count = min(
-                    count + keyspace[place][group: group].waitingCount,
+                    count + keyspace[place][group: group].waitingCount
+                        + keyspace[place][group: group].queuedCount,
                     keyspace[place][group: group].room(now: context.now))
             }
             if let idleTime = options.claimedIdleTime {
@@ -160,39 +163,41 @@ struct GroupReading {
 
     /// Gives the consumer what there is for it.
     mutating func take(
-        _ consumerName: Span<UInt8>, _ options: StreamReadOptions, _ keyspace: inout Keyspace,
-        _ context: inout ExecutionContext
+        _ consumerName: Span<UInt8>, _ options: StreamReadOptions, _ budget: inout StreamReadBudget,
+        _ keyspace: inout Keyspace, _ context: inout ExecutionContext
     ) {
-        take(consumerName, options, &keyspace[place], &context)
+        take(consumerName, options, &budget, &keyspace[place], &context)
     }
 
     private mutating func take(
-        _ consumerName: Span<UInt8>, _ options: StreamReadOptions, _ stream: inout Stream,
-        _ context: inout ExecutionContext
+        _ consumerName: Span<UInt8>, _ options: StreamReadOptions, _ budget: inout StreamReadBudget,
+        _ stream: inout Stream, _ context: inout ExecutionContext
     ) {
         let now = context.now
         let consumer =
             stream[group: group].findConsumer(consumerName)
             ?? stream[group: group].addConsumer(consumerName, now: now)
         if let historyStart {
-            takeAgain(after: historyStart, consumer, options.count, &stream, now: now)
+            takeAgain(after: historyStart, consumer, options.count, &budget, &stream, now: now)
+            isCrowdedOut = ids.isEmpty && budget.count == 0
         } else {
             if let idleTime = options.claimedIdleTime {
                 claimed = SmallArray(
                     stream.claimIdle(
-                        idleTime, for: consumer, of: group, limit: options.count, &context))
+                        idleTime, for: consumer, of: group, limit: options.count, &budget, &context)
+                )
             }
-            if claimed.count < options.count {
+            if claimed.count < options.count, budget.count > 0 {
                 if isQueue {
                     var work = 0
                     ids = stream.deliver(
                         from: group, to: consumer, limit: options.count - claimed.count,
-                        byteLimit: Self.newByteLimit,
+                        byteLimit: Self.newByteLimit, &budget,
                         mayWait: context.mayWait && options.waitMilliseconds != nil, now: now,
                         work: &work)
                     context.report.add(commonWork: work)
                 } else {
-                    takeNew(consumer, options, &stream, now: now)
+                    takeNew(consumer, options, &budget, &stream, now: now)
                 }
             }
         }
@@ -208,10 +213,12 @@ struct GroupReading {
     }
 
     private mutating func takeAgain(
-        after start: StreamID, _ consumer: Int, _ limit: Int, _ stream: inout Stream, now: Int64
+        after start: StreamID, _ consumer: Int, _ limit: Int, _ budget: inout StreamReadBudget,
+        _ stream: inout Stream, now: Int64
     ) {
         guard let first = start.next else { return }
         stream[group: group].forEachPending(in: first...(.largest), of: consumer) { id, _ in
+            guard budget.admit(id, of: stream) else { return false }
             ids.append(id)
             return ids.count < limit
         }
@@ -224,7 +231,8 @@ struct GroupReading {
     }
 
     private mutating func takeNew(
-        _ consumer: Int, _ options: StreamReadOptions, _ stream: inout Stream, now: Int64
+        _ consumer: Int, _ options: StreamReadOptions, _ budget: inout StreamReadBudget,
+        _ stream: inout Stream, now: Int64
     ) {
         guard let range = newRange(in: stream) else { return }
         let limit = options.count - claimed.count
@@ -237,6 +245,7 @@ struct GroupReading {
                 lastOfOthers = id
                 return true
             }
+            guard budget.admit(id, entry) else { return false }
             ids.append(id)
             byteCount += entry.byteCount
             return ids.count < limit && byteCount < Self.newByteLimit
@@ -267,7 +276,7 @@ struct GroupReading {
     // MARK: Write
 
     /// Whether the reply names the stream.
-    var isServed: Bool { historyStart != nil || !claimed.isEmpty || !ids.isEmpty }
+    var isServed: Bool { historyStart != nil && !isCrowdedOut || !claimed.isEmpty || !ids.isEmpty }
 
     /// Writes the entries that were taken.
     func write(

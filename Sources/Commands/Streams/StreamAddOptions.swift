@@ -23,6 +23,9 @@ struct StreamAddOptions {
         /// The ID, which must be greater than the stream's last one and leave room for the scheduled entries: if one is
         /// due that isn't in the stream yet, the clock stands still for new IDs until it is.
         func next(in stream: borrowing Stream, now: Int64) throws(CommandError) -> StreamID {
+            guard isAutomatic || !stream.isCapturing else {
+                throw .notOfCaptureStreams("an explicit ID")
+            }
             let last = stream.lastID
             guard let following = last.next else {
                 throw CommandError(

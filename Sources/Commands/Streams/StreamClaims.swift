@@ -16,17 +16,19 @@ extension Stream {
     ///   - consumer: The consumer's number.
     ///   - group: The group's number.
     ///   - limit: The most entries.
+    ///   - budget: Is charged for the entries.
     ///   - context: Gives the time, and gets the work.
     /// - Returns: The entries as they were before.
     mutating func claimIdle(
         _ idleTime: Int64, for consumer: Int, of group: Int, limit: Int,
-        _ context: inout ExecutionContext
+        _ budget: inout StreamReadBudget, _ context: inout ExecutionContext
     ) -> [ClaimedEntry] {
         let now = context.now
         var claimed: [ClaimedEntry] = []
         var gone: [StreamID] = []
         self[group: group].forEachPending(deliveredUpTo: max(now - idleTime, 0)) { id, pending in
             if hasEntry(id) {
+                guard budget.admit(id, of: self) else { return false }
                 claimed.append(
                     ClaimedEntry(
                         id: id, idleTime: max(now - pending.deliveryTime, 0),

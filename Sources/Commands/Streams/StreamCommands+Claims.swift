@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// `XPENDING`, `XCLAIM` and `XAUTOCLAIM`: what consumers have not acknowledged.

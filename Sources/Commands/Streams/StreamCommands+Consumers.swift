@@ -7,7 +7,7 @@ extension StreamCommands {
     // MARK: Hot path
 
     static let xreadgroup: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamReadOptions(parsing: request, .xreadgroup)
+        let options = try StreamReadOptions(parsing: request, .xreadgroup, level: context.level)
         guard options.keys.count > 1 else {
             var reading = CollectionOfOne(
                 try GroupReading(request, options, key: options.keys.lowerBound, keyspace, &context)
@@ -34,8 +34,12 @@ extension StreamCommands {
         }
         try context.willMake(madeByteCount)
         let consumer = request[options.groupIndex + 1]
+        var budget = options.budget
         for index in readings.indices {
-            readings[index].take(consumer, options, &keyspace, &context)
+            if budget.limitsSize {
+                budget.beginStream(keyByteCount: request[readings[index].key].count)
+            }
+            readings[index].take(consumer, options, &budget, &keyspace, &context)
         }
         answer(readings, request, options, keyspace, &context, &reply)
     }
@@ -44,6 +48,7 @@ extension StreamCommands {
     static let peekXreadgroup: PeekBody = {
         keyspace, request, context, reply throws(CommandError) in
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
+        if options.hasTotals, context.level < ApplyLevel.batchCommands { return false }
         let readings = try groupReadings(request, options, keyspace, &context)
         let consumer = request[options.groupIndex + 1]
         for reading in readings

@@ -85,8 +85,11 @@ extension StreamCommands {
             request[4].is("$")
             ? keyspace[stream].lastID : try StreamID.bound(request[4], sequence: 0)
         let entriesRead = options.entriesRead(of: keyspace[stream])
-        keyspace[stream][group: group].lastID = id
-        keyspace[stream][group: group].entriesRead = entriesRead
+        let unreadCount =
+            keyspace[stream][group: group].isFair ? keyspace[stream].count(after: id) : 0
+        let listedCount = keyspace[stream][group: group].fairBacklogCount
+        if unreadCount + listedCount > 0 { try context.willSort((unreadCount, listedCount)) }
+        keyspace[stream].setLastID(id, entriesRead: entriesRead, of: group)
         keyspace[stream].lookForDone()
         reply.ok()
     }

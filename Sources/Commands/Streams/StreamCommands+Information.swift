@@ -203,7 +203,11 @@ extension ReplyWriter {
     ) {
         pair("last-delivered-id", group.lastID)
         bulk("entries-read")
-        if let count = group.entriesRead { integer(count) } else { null() }
+        if let count = group.entriesRead {
+            integer(count - min(max(count, 0), Int64(group.fairBacklogCount)))
+        } else {
+            null()
+        }
         bulk("lag")
         if let lag = progress.lag(of: group) { integer(lag) } else { null() }
     }

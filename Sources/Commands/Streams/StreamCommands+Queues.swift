@@ -6,9 +6,16 @@ import RESP
 extension StreamCommands {
     static let streamSet: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var place = try context.locate(request[1], of: .stream, in: keyspace)
-        let settings = try settings(of: request, at: place, in: keyspace)
+        let settings = try settings(of: request, at: place, in: keyspace, context)
+        if place.isPresent, settings.hasOptions {
+            let backlog = keyspace[keyspace.findStream(at: place)].backlogToSort(request, settings)
+            try context.willSort(backlog)
+        }
         if !place.isPresent { keyspace.addStream(request[1], at: &place) }
         let stream = keyspace.findStream(at: place)
+        if settings.capture != keyspace[stream].capture {
+            keyspace.setCapture(settings.capture, of: stream)
+        }
         if settings.retention != keyspace[stream].retention {
             keyspace[stream].setRetention(settings.retention)
         }
@@ -18,7 +25,7 @@ extension StreamCommands {
             if context.fault == .oneMoreOfKey { queue.mostOfKey += 1 }
             if context.fault == .oneMoreInPeriod, queue.rate > 0 { queue.rate += 1 }
             if keyspace[stream][group: group].queueSettings != queue {
-                keyspace[stream][group: group].setQueue(queue)
+                keyspace[stream].setQueue(queue, of: group)
             }
         }
         reply.ok()
@@ -27,10 +34,18 @@ extension StreamCommands {
     /// Everything is set like that: each worker may say it when it starts.
     static let peekStreamSet: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locate(request[1], of: .stream, in: keyspace)
-        let settings = try settings(of: request, at: place, in: keyspace)
+        // The shard may reach the level of an unknown option with this very entry.
+        if context.level < ApplyLevel.streamOptions,
+            (try? Self.settings(of: request, at: place, in: keyspace, context)) == nil
+        {
+            return false
+        }
+        let settings = try settings(of: request, at: place, in: keyspace, context)
         guard place.isPresent else { return false }
         let stream = keyspace.findStream(at: place)
-        guard settings.retention == keyspace[stream].retention else { return false }
+        guard settings.retention == keyspace[stream].retention,
+            settings.capture == keyspace[stream].capture
+        else { return false }
         if let index = settings.groupIndex {
             guard let group = keyspace[stream].findGroup(request[index]),
                 keyspace[stream][group: group].queueSettings == settings.queue
@@ -40,12 +55,25 @@ extension StreamCommands {
         return true
     }
 
+    /// `FAIR` lists the backlog.
+    static let weighStreamSet: WeighBody = { keyspace, request, context in
+        let place = context.locate(request[1], in: keyspace)
+        guard place.type == .stream,
+            let settings = try? settings(
+                of: request, at: place, in: keyspace, context)
+        else { return 0 }
+        return keyspace[keyspace.findStream(at: place)].backlogToSort(request, settings).unread
+            * StreamGroup.queuedEntryByteCount
+    }
+
     private static func settings(
-        of request: borrowing Request, at place: borrowing Place, in keyspace: borrowing Keyspace
+        of request: borrowing Request, at place: borrowing Place, in keyspace: borrowing Keyspace,
+        _ context: borrowing ExecutionContext
     ) throws(CommandError) -> StreamSettings {
         let stream = place.isPresent ? keyspace.findStream(at: place) : nil
         let settings = try StreamSettings(
-            parsing: request, stream.map { keyspace[$0].retention } ?? StreamRetention()
+            parsing: request, stream.map { keyspace[$0].retention } ?? StreamRetention(),
+            capture: stream.flatMap { keyspace[$0].capture }, level: context.level
         ) { name in
             guard let stream, let group = keyspace[stream].findGroup(name) else { return nil }
             return keyspace[stream][group: group].queueSettings
@@ -59,6 +87,24 @@ extension StreamCommands {
             throw CommandError(
                 "ERR the key can't be a work queue's: its dead letters need a name of their own in the "
                     + "same slot")
+        }
+        // A mistyped name would otherwise create a group, while the real one keeps running.
+        if request.count == 5, settings.groupIndex == 3,
+            request[4].equalsIgnoringCase("pause") || request[4].equalsIgnoringCase("resume"),
+            stream.flatMap({ keyspace[$0].findGroup(request[3]) }) == nil
+        {
+            throw CommandError("NOGROUP the stream has no such group")
+        }
+        guard settings.prefixIndex != nil, let rule = settings.capture else { return settings }
+        guard !context.database.isSharded || rule.sharesSlot(with: request[1]) else {
+            throw CommandError(
+                "CROSSSLOT in the sharded keyspace, the prefix of CAPTURE must contain the stream's hash tag, "
+                    + "as {shop}:cart: does for {shop}:events")
+        }
+        guard stream.map({ keyspace[$0].canCapture }) ?? true else {
+            throw CommandError(
+                "ERR a stream can't capture events while it has delayed entries, or IDs far in the future"
+            )
         }
         return settings
     }
@@ -78,7 +124,8 @@ extension StreamCommands {
             }
         }
         let retention = keyspace[stream].retention
-        reply.map(group == nil ? 5 : 14)
+        let hasOptions = context.level >= ApplyLevel.streamOptions
+        reply.map(group == nil ? (hasOptions ? 6 : 5) : (hasOptions ? 19 : 14))
         reply.pair("maxlen", Int(retention.mostEntries))
         reply.pair("maxage", Int(retention.longestAge))
         reply.bulk("keep")
@@ -87,6 +134,9 @@ extension StreamCommands {
         let dead = try deadLetters(of: request[1], in: keyspace, &context)
         reply.pair("dead", dead.map { keyspace[$0].count } ?? 0)
         if let group { reply.queue(keyspace[stream][group: group]) }
+        guard hasOptions else { return }
+        reply.capture(keyspace[stream].capture)
+        if let group { reply.order(of: keyspace[stream][group: group]) }
     }
 
     static let streamRedrive: WriteBody = {
@@ -144,7 +194,35 @@ extension StreamCommands {
     }
 }
 
+extension ExecutionContext {
+    /// Announces that a fair queue sorts entries into lanes: `unread` ones, and `listed` ones that it keeps already.
+    mutating func willSort(_ backlog: (unread: Int, listed: Int)) throws(CommandError) {
+        try willDo(commonWork: (backlog.unread + backlog.listed) * 4 * Stream.workByEntry)
+        try willMake(backlog.unread * StreamGroup.queuedEntryByteCount)
+    }
+}
+
 extension Stream {
+    /// How many entries come after `id`.
+    func count(after id: StreamID) -> Int { id.next.map { count(in: $0 ... .largest) } ?? 0 }
+
+    /// What a `STREAM.SET` must sort, because it changes the field of `FAIR`.
+    fileprivate func backlogToSort(_ request: borrowing Request, _ settings: StreamSettings) -> (
+        unread: Int, listed: Int
+    ) {
+        guard let index = settings.groupIndex else { return (0, 0) }
+        guard let group = findGroup(request[index]) else {
+            return (settings.queue.isFair ? count : 0, 0)
+        }
+        guard settings.queue.fairField != self[group: group].queueSettings?.fairField ?? [] else {
+            return (0, 0)
+        }
+        return (
+            settings.queue.isFair ? count(after: self[group: group].lastID) : 0,
+            self[group: group].untakenCount + self[group: group].pendingCount
+        )
+    }
+
     /// The number of a group, which is made if it isn't there, and then reads from the first entry on.
     fileprivate mutating func findOrAddGroup(_ name: Span<UInt8>) -> Int {
         if findGroup(name) == nil { addGroup(name, lastID: .smallest, entriesRead: 0) }
@@ -154,6 +232,26 @@ extension Stream {
 }
 
 extension ReplyWriter {
+    fileprivate mutating func capture(_ rule: CaptureRule?) {
+        bulk("capture")
+        guard let rule else { return null() }
+        map(3)
+        bulk("prefix")
+        bulk(rule.prefix)
+        bulk("events")
+        bulk(EventClasses(rawValue: rule.eventClasses).text)
+        pair("values", rule.valueByteLimit)
+    }
+
+    fileprivate mutating func order(of group: borrowing StreamGroup) {
+        guard let settings = group.queueSettings else { return }
+        bulk("fair")
+        bulk(settings.fairField)
+        pair("queued", group.queuedCount)
+        pair("paused", settings.isPaused ? 1 : 0)
+        pair("missed", Int(group.missedCount))
+    }
+
     fileprivate mutating func queue(_ group: borrowing StreamGroup) {
         guard let settings = group.queueSettings else { return }
         pair("ackwait", Int(settings.acknowledgementTime))

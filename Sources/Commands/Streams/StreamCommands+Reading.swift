@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// `XREAD`.
@@ -12,12 +13,15 @@ extension StreamCommands {
         let key: Int
         let place: StreamPlace
         let range: ClosedRange<StreamID>
+        var limit: Int
     }
 
     // MARK: Hot path
 
     static let xread: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamReadOptions(parsing: request, .xread)
+        // A reply that may be stored must be the same on replicas of an older release.
+        let level = context.isInScript || context.isReplyKept ? context.level : ApplyLevel.newest
+        let options = try StreamReadOptions(parsing: request, .xread, level: level)
         var readings: [Reading] = []
         for key in options.keys {
             let place = try locate(request[key], in: keyspace, &context)
@@ -28,7 +32,8 @@ extension StreamCommands {
             }
             let last = try lastRead(id, keyspace[place])
             if let next = last.next, let newest = keyspace[place].lastEntryID, newest >= next {
-                readings.append(Reading(key: key, place: place, range: next...newest))
+                readings.append(
+                    Reading(key: key, place: place, range: next...newest, limit: options.count))
             }
         }
         guard !readings.isEmpty else {
@@ -36,12 +41,36 @@ extension StreamCommands {
                 options.waitMilliseconds, &reply,
                 again: try requestWithIDs(request, options, keyspace, &context))
         }
+        if options.hasTotals { try limit(&readings, request, options, keyspace, &context) }
         reply.map(ofStreams: readings.count)
         for reading in readings {
             reply.stream(request[reading.key])
             try reply.entries(
-                of: keyspace[reading.place], in: reading.range, limit: options.count, &context)
+                of: keyspace[reading.place], in: reading.range, limit: reading.limit, &context)
         }
+    }
+
+    /// Applies `MAXCOUNT` and `MAXSIZE`, and drops the streams for which nothing is left.
+    private static func limit(
+        _ readings: inout [Reading], _ request: borrowing Request, _ options: StreamReadOptions,
+        _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
+    ) throws(CommandError) {
+        var budget = options.budget
+        var totalCount = 0
+        let mostInline = context.inlineWork / Stream.workByEntry
+        for index in readings.indices {
+            budget.beginStream(keyByteCount: request[readings[index].key].count)
+            var count = 0
+            keyspace[readings[index].place].forEachEntry(in: readings[index].range) { id, entry in
+                guard budget.admit(id, entry) else { return false }
+                count += 1
+                return count < options.count && totalCount + count <= mostInline
+            }
+            totalCount += count
+            try context.willWork(totalCount * Stream.workByEntry)
+            readings[index].limit = count
+        }
+        readings.removeAll { $0.limit == 0 }
     }
 
     /// A blocked reader keeps waiting while its key has another type. A sharded stream counts as absent until it is complete.

@@ -63,12 +63,18 @@ extension StreamCommands {
             flags: [.readonly], keys: "RO access", does: .read(.long, .namedKeys, .follower),
             sharded: .xrange, body: .read(xrange)),
         Command(
-            "XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
+            """
+            XREAD [COUNT count] [MAXCOUNT maxcount:integer]@8.10.0 [MAXSIZE maxsize:integer]@8.10.0
+            [BLOCK milliseconds] STREAMS key [key ...] id [id ...]
+            """,
             "Answers the entries of streams that come after the given IDs, and may wait for them.",
             since: "5.0.0", group: .stream,
             complexity: "O(log N + M) for each stream, with M entries of N in the reply.",
             flags: [.readonly, .blocking, .movableKeys], keys: "RO access",
-            differs: "`+` stands for the last entry, as in Redis 7.4.",
+            differs: """
+                `+` stands for the last entry, as in Redis 7.4. `MAXCOUNT` and `MAXSIZE` follow \
+                Redis's documentation; they were not compared with a server.
+                """,
             does: .read(.long, .namedKeys, .leader), sharded: .xread, body: .read(xread)),
         Command(
             "XREVRANGE key end start [COUNT count]",
@@ -117,14 +123,19 @@ extension StreamCommands {
             """
             STREAM.SET key [MAXLEN count] [MAXAGE milliseconds] [keep: KEEP <all: ALL | UNACKED>]
             [spread: PARTITIONS partitions:integer BY field]
+            [capturing: <rule: CAPTURE prefix [EVENTS classes] [VALUES max-bytes:integer]> | NOCAPTURE]
             [queue: GROUP group [ACKWAIT ackwait:integer] [backoff: BACKOFF first:integer
             longest:integer] [MAXDELIVER maxdeliver:integer] [MAXPENDING maxpending:integer]
-            [rate: RATE max:integer period:integer] [perkey: PERKEY field max-of-key:integer]]
+            [rate: RATE max:integer period:integer] [perkey: PERKEY field max-of-key:integer]
+            [order: FAIR field | NOFAIR] [state: PAUSE | RESUME]]
             """,
-            "Sets which entries a stream keeps, spreads it over the shards, and makes a group a work queue.",
-            since: "0.1.0", group: .stream, complexity: "O(1)", flags: [.write, .denyOOM, .fast],
-            keys: "RW update", does: .write(.brief, .namedKeys, .change("stream.set", .module)),
-            sharded: .streamSet, body: .write(streamSet, peek: peekStreamSet)),
+            "Sets a stream's retention, partitions and captured events, and makes a group a work queue.",
+            since: "0.1.0", group: .stream,
+            complexity: "O(1); O(N) for a backlog of N entries when `FAIR` changes.",
+            flags: [.write, .denyOOM, .fast], keys: "RW update",
+            does: .write(.long, .namedKeys, .change("stream.set", .module)), rights: .capture,
+            sharded: .streamSet,
+            body: .write(streamSet, peek: peekStreamSet, weigh: weighStreamSet)),
     ]
 
     private static let scheduleRows: [Command] = [
@@ -205,7 +216,8 @@ extension StreamCommands {
             does: .read(.long, .namedKeys, .follower), sharded: .xpending, body: .read(xpending)),
         Command(
             """
-            XREADGROUP <group_consumer: GROUP group consumer> [COUNT count] [BLOCK milliseconds]
+            XREADGROUP <group_consumer: GROUP group consumer> [COUNT count]
+            [MAXCOUNT maxcount:integer]@8.10.0 [MAXSIZE maxsize:integer]@8.10.0 [BLOCK milliseconds]
             [CLAIM min-idle-time:integer]@8.4.0 [NOACK] STREAMS key [key ...] id [id ...]
             """,
             "Answers entries that no consumer of a group has got, or again those of one consumer.",
@@ -216,7 +228,7 @@ extension StreamCommands {
                 An empty read also creates the consumer and updates its seen time, as in Redis \
                 7.2, but at most once per second. `CLAIM` removes deleted entries from the pending \
                 entries list. If a group or consumer is named `streams`, `GROUP` must be the first \
-                option.
+                option. `MAXCOUNT` and `MAXSIZE` follow Redis's documentation, as for `XREAD`.
                 """,
             does: .write(.long, .anyKeys, .consumers), sharded: .xreadgroup,
             body: .write(xreadgroup, peek: peekXreadgroup, weigh: weighXreadgroup)),

@@ -148,6 +148,7 @@ struct StreamEveryOptions {
 extension Stream {
     /// Checks that an entry can be scheduled for `time`.
     func checkSchedule(at time: Int64) throws(CommandError) {
+        guard !isCapturing else { throw .notOfCaptureStreams("a delayed entry") }
         guard UInt64(time) > lastID.milliseconds else {
             throw CommandError(
                 "ERR The stream's last ID has a later time than the entry would have")

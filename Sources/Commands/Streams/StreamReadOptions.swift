@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The arguments of `XREAD` and `XREADGROUP`.
@@ -19,6 +20,9 @@ struct StreamReadOptions {
 
     /// The most entries of each stream.
     private(set) var count = Int.max
+    /// `MAXCOUNT` and `MAXSIZE`: the most entries and bytes of all streams together.
+    private(set) var totalCount = Int.max
+    private(set) var totalByteCount = Int.max
     /// How long to wait while there is nothing; 0: for ever, `nil`: not at all.
     private(set) var waitMilliseconds: Int64?
     /// Where `BLOCK` is; of several the last one counts.
@@ -32,9 +36,12 @@ struct StreamReadOptions {
     /// Where the keys are; the IDs are behind them, one for each.
     private(set) var keys = 0..<0
     private let command: Command
+    private let knowsTotals: Bool
 
-    init(parsing request: borrowing Request, _ command: Command) throws(CommandError) {
-        self.command = command
+    init(parsing request: borrowing Request, _ command: Command, level: UInt16 = ApplyLevel.newest)
+        throws(CommandError)
+    {
+        (self.command, knowsTotals) = (command, level >= ApplyLevel.batchCommands)
         var index = 1
         while keys.isEmpty {
             guard index < request.count else { throw .syntax }
@@ -43,6 +50,17 @@ struct StreamReadOptions {
         if command == .xreadgroup, groupIndex == 0 {
             throw CommandError("ERR Missing GROUP option for XREADGROUP")
         }
+        guard count <= totalCount || count == .max else {
+            throw CommandError("ERR MAXCOUNT must be greater than or equal to COUNT")
+        }
+        count = min(count, totalCount)
+    }
+
+    var hasTotals: Bool { totalCount < .max || totalByteCount < .max }
+
+    var budget: StreamReadBudget {
+        StreamReadBudget(
+            count: totalCount, byteCount: totalByteCount, hasClaimFields: claimedIdleTime != nil)
     }
 
     /// Where the ID of the stream is whose key is at `index`.
@@ -75,6 +93,10 @@ struct StreamReadOptions {
             guard command == .xreadgroup else { throw .onlyForGroups("GROUP") }
             groupIndex = index + 1
             return index + 3
+        } else if knowsTotals, word.equalsIgnoringCase("maxcount") {
+            totalCount = try request[index + 1].integer(from: 1, else: .notPositive("MAXCOUNT"))
+        } else if knowsTotals, word.equalsIgnoringCase("maxsize") {
+            totalByteCount = try request[index + 1].integer(from: 1, else: .notPositive("MAXSIZE"))
         } else {
             throw .syntax
         }
@@ -114,6 +136,10 @@ struct StreamReadOptions {
 }
 
 extension CommandError {
+    fileprivate static func notPositive(_ option: String) -> CommandError {
+        CommandError("ERR \(option) must be a positive integer")
+    }
+
     fileprivate static func onlyForGroups(_ option: String) -> CommandError {
         CommandError(
             "ERR The \(option) option is only supported by XREADGROUP. You called XREAD instead.")

@@ -1,4 +1,5 @@
 import Keyspace
+import Primitives
 import RESP
 
 /// The arguments of `STREAM.SET` behind the key. What isn't named stays as it is.
@@ -10,20 +11,29 @@ struct StreamSettings {
     /// `PARTITIONS count BY field`: where it is, and what it says.
     private(set) var partitions: (index: Int, count: Int, field: [UInt8])?
 
+    private(set) var capture: CaptureRule?
+    /// Where the prefix of `CAPTURE` is.
+    private(set) var prefixIndex: Int?
+    /// Whether the request has an option of ``ApplyLevel/streamOptions``.
+    private(set) var hasOptions = false
+
     private static let nameByteLimit = 1 << 10
     private static let largest: Int64 = 1 << 53
 
     /// - Parameters:
     ///   - request: The request.
     ///   - retention: What is set at present.
+    ///   - capture: The present rule.
+    ///   - level: Options of a higher apply level are unknown, as they are to an older release.
     ///   - findQueue: The present settings of the group with a name; `nil` where it isn't a work queue.
     /// - Throws: What is wrong with the arguments.
     init(
         parsing request: borrowing Request, _ retention: StreamRetention,
+        capture: CaptureRule? = nil, level: UInt16 = ApplyLevel.newest,
         findQueue: (Span<UInt8>) -> WorkQueueSettings?
     ) throws(CommandError) {
         guard request.count > 2 else { throw .wrongArgumentCount("stream.set") }
-        self.retention = retention
+        (self.retention, self.capture) = (retention, capture)
         var index = 2
         while index < request.count {
             if request[index].equalsIgnoringCase("group") {
@@ -42,15 +52,102 @@ struct StreamSettings {
             } else if let next = try takeOfStream(request, index) {
                 index = next
             } else if let next = try takeOfGroup(request, index) {
-                guard groupIndex != nil else {
-                    let word = String(decoding: request.copy(index), as: UTF8.self)
-                    throw CommandError("ERR \(word) is set of a group: GROUP comes before it")
-                }
+                guard groupIndex != nil else { throw .beforeGroup(request[index]) }
                 index = next
+            } else if level >= ApplyLevel.streamOptions, let next = try takeCapture(request, index)
+            {
+                (index, hasOptions) = (next, true)
+            } else if level >= ApplyLevel.streamOptions, let next = try takeOrder(request, index) {
+                guard groupIndex != nil else {
+                    throw CommandError("ERR FAIR, NOFAIR, PAUSE and RESUME must follow GROUP name")
+                }
+                (index, hasOptions) = (next, true)
             } else {
                 throw .unrecognizedOption(request[index], of: "STREAM.SET")
             }
         }
+        guard prefixIndex == nil || partitions == nil else { throw .shardedCapture }
+    }
+
+    /// Where the prefix is that a `STREAM.SET` asks to capture.
+    static func prefixIndex(in request: borrowing Request) -> Int? {
+        (try? Self(parsing: request, StreamRetention()) { _ in nil })?.prefixIndex
+    }
+
+    private mutating func takeCapture(
+        _ request: borrowing Request, _ index: Int
+    ) throws(CommandError) -> Int? {
+        let word = request[index]
+        if word.equalsIgnoringCase("nocapture") {
+            guard prefixIndex == nil else { throw .syntax }
+            capture = nil
+            return index + 1
+        }
+        guard index + 1 < request.count else {
+            if word.equalsIgnoringCase("capture") {
+                throw CommandError("ERR CAPTURE needs a prefix")
+            }
+            return nil
+        }
+        let value = request[index + 1]
+        if word.equalsIgnoringCase("capture") {
+            guard prefixIndex == nil else {
+                throw CommandError("ERR a stream captures one prefix: use a stream for each")
+            }
+            try setPrefix(request.copy(index + 1))
+            prefixIndex = index + 1
+            return index + 2
+        }
+        let isEvents = word.equalsIgnoringCase("events")
+        guard isEvents || word.equalsIgnoringCase("values") else { return nil }
+        // Permissions are checked for the prefix in the request.
+        guard prefixIndex != nil else {
+            throw CommandError("ERR \(isEvents ? "EVENTS" : "VALUES") must follow CAPTURE prefix")
+        }
+        if isEvents {
+            let letters = String(decoding: request.copy(index + 1), as: UTF8.self)
+            capture?.eventClasses = try EventClasses(captured: letters).rawValue
+        } else {
+            capture?.valueByteLimit = Int(
+                try value.number("VALUES", in: 0...Int64(CaptureRule.largestValueByteLimit)))
+        }
+        return index + 2
+    }
+
+    private mutating func setPrefix(_ prefix: [UInt8]) throws(CommandError) {
+        guard prefix.count <= Self.nameByteLimit else {
+            throw CommandError(
+                "ERR the prefix of CAPTURE must have at most \(Self.nameByteLimit) bytes")
+        }
+        guard prefix.last != UInt8(ascii: "*") else {
+            throw CommandError("ERR CAPTURE takes a prefix, not a pattern: leave out the '*'")
+        }
+        capture = CaptureRule(
+            prefix: prefix, eventClasses: capture?.eventClasses ?? EventClasses("A").rawValue,
+            valueByteLimit: capture?.valueByteLimit ?? 0)
+    }
+
+    /// Takes `FAIR`, `NOFAIR`, `PAUSE` or `RESUME`.
+    private mutating func takeOrder(
+        _ request: borrowing Request, _ index: Int
+    ) throws(CommandError) -> Int? {
+        let word = request[index]
+        if word.equalsIgnoringCase("fair"), index + 1 < request.count {
+            guard 1...Self.nameByteLimit ~= request[index + 1].count else {
+                throw CommandError(
+                    "ERR the field of FAIR must have 1 to \(Self.nameByteLimit) bytes")
+            }
+            queue.fairField = request.copy(index + 1)
+            return index + 2
+        }
+        if word.equalsIgnoringCase("nofair") {
+            queue.fairField = []
+        } else if word.equalsIgnoringCase("pause") || word.equalsIgnoringCase("resume") {
+            queue.isPaused = word.equalsIgnoringCase("pause")
+        } else {
+            return nil
+        }
+        return index + 1
     }
 
     private mutating func takePartitions(
@@ -130,5 +227,24 @@ struct StreamSettings {
             return false
         }
         return true
+    }
+}
+
+extension Request {
+    /// The prefix that this `STREAM.SET` asks to capture.
+    package var capturedPrefix: [UInt8]? { StreamSettings.prefixIndex(in: self).map { copy($0) } }
+}
+
+extension CommandError {
+    static let shardedCapture = CommandError("ERR a sharded stream can't capture events")
+
+    /// The refusal of what could leave a capture stream without an ID for its next event.
+    static func notOfCaptureStreams(_ subject: String) -> CommandError {
+        CommandError("ERR \(subject) can't be used with a stream that captures events")
+    }
+
+    fileprivate static func beforeGroup(_ option: Span<UInt8>) -> CommandError {
+        let word = String(decoding: [UInt8](copying: option), as: UTF8.self)
+        return CommandError("ERR \(word) is set of a group: GROUP comes before it")
     }
 }

@@ -124,7 +124,10 @@ struct StreamTrimming {
             }
             work += found.count * Self.workByEntry
             for id in found {
-                if stream.hasEntry(id) { _ = stream[group: group].removePending(id) }
+                if stream.hasEntry(id) {
+                    _ = stream[group: group].removePending(id)
+                    if stream.isCapturing { stream[group: group].noteMissed(1) }
+                }
                 first = id.next ?? id
             }
         } while found.count == Self.sliceCount && first <= last

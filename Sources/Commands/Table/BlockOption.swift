@@ -1,7 +1,7 @@
 import RESP
 
 /// Where a request says for how long it may wait: in `BLOCK milliseconds`, among the options that a command's line has; or in
-/// seconds, as its first or last argument, `timeout:double`.
+/// seconds, as `timeout:double`, which is either its last argument or follows only single words.
 package struct BlockOption: Sendable {
     private struct Option {
         var name: [UInt8]
@@ -18,7 +18,7 @@ package struct BlockOption: Sendable {
     init?(of line: SyntaxLine) {
         let seconds = line.arguments.firstIndex { $0.name == "timeout" && $0.kind == .double }
         if let seconds {
-            first = seconds == 0 ? line.names.count : -1
+            first = seconds == line.arguments.count - 1 ? -1 : line.names.count + seconds
             options = []
             return
         }

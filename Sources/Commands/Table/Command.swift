@@ -144,6 +144,9 @@ package final class Command: Sendable {
         }
     }
 
+    /// ``CommandDocumentation/differs`` of a command that was never compared with a Redis server.
+    static let followsDocumentation = "Follows Redis's documentation; not compared with a server."
+
     /// A command that only has subcommands.
     static func container(
         _ name: String, _ summary: String, since: String, group: CommandGroup,

@@ -27,6 +27,8 @@ struct CommandNeeds: Sendable {
         case writesAny
         /// It also reads its key, which holds the replies that it repeats.
         case once
+        /// With `CAPTURE`, it reads all keys with a prefix.
+        case capture
         case publishes
         case subscribes
         /// Its arguments are patterns, which a rule must have letter by letter.

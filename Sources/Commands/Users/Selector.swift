@@ -107,6 +107,11 @@ struct Selector: Sendable {
             if let index = needs.lookUp(in: request), !allowsAllKeys(.read) {
                 return Denial(reason: .lookUp, index: index)
             }
+            if needs.peculiarity == .capture, let index = StreamSettings.prefixIndex(in: request),
+                !allowsReading(keysBeginning: request.copy(index))
+            {
+                return Denial(reason: .key, index: index)
+            }
             if needs.peculiarity == .readsAll && !allowsAllKeys(.read)
                 || needs.peculiarity == .writesAny && !allowsAllKeys(.write)
             {
@@ -125,6 +130,16 @@ struct Selector: Sendable {
 
     private func allowsAllKeys(_ access: KeyAccess) -> Bool {
         keys?.contains { $0.text == Self.star && $0.access.contains(access) } ?? true
+    }
+
+    /// A pattern that ends with `*` and matches the prefix matches every key that begins with it.
+    private func allowsReading(keysBeginning prefix: [UInt8]) -> Bool {
+        // The star may be escaped, or in an open bracket. It then doesn't match this.
+        let longer = prefix + [0, 0xFF]
+        return keys?.contains {
+            $0.access.contains(.read) && $0.text.last == Self.star[0]
+                && $0.glob.matches(prefix.span) && $0.glob.matches(longer.span)
+        } ?? true
     }
 
     private func firstDeniedKey(

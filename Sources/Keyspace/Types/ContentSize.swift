@@ -47,6 +47,7 @@ extension Stream {
         for group in 0..<groupCount {
             byteCount += (1 + self[group: group].consumerCount) * 128
             byteCount += self[group: group].pendingCount * 48
+            byteCount += self[group: group].fairBacklogCount * StreamGroup.queuedEntryByteCount
         }
         return ContentSize(.stream, elementCount: count + scheduledCount, byteCount: byteCount)
     }

@@ -12,6 +12,8 @@ package struct PendingEntry: Equatable, Sendable {
     var keyHash: UInt64 = 0
     /// No consumer of the work queue has got it yet, since others with the same value came first.
     var isNew = false
+    /// Of a new entry of a fair queue, its lane in the ``Rotation``; otherwise 0.
+    var lane: UInt64 = 0
 
     package init(consumer: Int?, deliveryTime: Int64, deliveryCount: Int) {
         self.consumer = consumer
@@ -22,15 +24,21 @@ package struct PendingEntry: Equatable, Sendable {
     /// Whether it waits in a work queue until it may be given out.
     package var isWaiting: Bool { consumer == nil && deliveryTime > 0 }
     /// Whether it waits in a work queue until another entry with the same value is done.
-    var isPassedOver: Bool { isNew && deliveryTime == 0 }
+    var isPassedOver: Bool { isNew && deliveryTime == 0 && keyHash != 0 }
+    /// Whether it waits for its lane's turn, and has not been checked against `PERKEY`.
+    var isQueued: Bool { isNew && deliveryTime == 0 && keyHash == 0 }
+    var isInRotation: Bool { lane != 0 && !isPassedOver }
 }
 
 /// A pending entry as a group keeps it under its ID.
 ///
 /// Four ``ShortNumber``s: the consumer's number and one, 0 for none; how long after the ID's time it was
 /// delivered; how often; and ``order``. In a work queue two more unless both are 0: how often it has come back, doubled,
-/// and one more if it is new; and what stands for its value.
+/// and one more if it is new; and what stands for its value. Its lane follows, if it has one.
 struct StoredPendingEntry {
+    /// Every ``order`` is lower.
+    static var orderLimit: UInt64 { 1 << 48 }
+
     var entry: PendingEntry
     /// Its place among those that were delivered at the same time.
     var order: UInt64
@@ -46,7 +54,7 @@ struct StoredPendingEntry {
         guard let consumer = ShortNumber.read(payload, at: &offset), consumer <= UInt32.max,
             let delay = ShortNumber.read(payload, at: &offset),
             let count = ShortNumber.read(payload, at: &offset),
-            let order = ShortNumber.read(payload, at: &offset), order < 1 << 48
+            let order = ShortNumber.read(payload, at: &offset), order < Self.orderLimit
         else { return nil }
         entry = PendingEntry(
             consumer: consumer == 0 ? nil : Int(consumer) - 1,
@@ -55,11 +63,16 @@ struct StoredPendingEntry {
         self.order = order
         guard offset < payload.count else { return }
         guard let returns = ShortNumber.read(payload, at: &offset),
-            let keyHash = ShortNumber.read(payload, at: &offset), offset == payload.count
+            let keyHash = ShortNumber.read(payload, at: &offset)
         else { return nil }
         entry.returnCount = Int(returns >> 1)
         entry.isNew = returns & 1 == 1
         entry.keyHash = keyHash
+        guard offset < payload.count else { return }
+        guard entry.isNew, entry.consumer == nil, count == 0,
+            let lane = ShortNumber.read(payload, at: &offset), offset == payload.count
+        else { return nil }
+        entry.lane = lane
     }
 
     /// Whether all numbers in it are far from their ends, so that commands can go on from them.
@@ -87,6 +100,7 @@ struct StoredPendingEntry {
         if returns != 0 || entry.keyHash != 0 {
             numbers.append(returns)
             numbers.append(entry.keyHash)
+            if entry.lane != 0 { numbers.append(entry.lane) }
         }
         return numbers
     }

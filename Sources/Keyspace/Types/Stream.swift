@@ -117,7 +117,14 @@ package struct Stream: ~Copyable {
             names.payload(of: fields, for: group).span, as: id, to: &entries, recordingIn: undo)
         lastID = id
         countAdded()
+        didAddEntries()
+    }
+
+    @inline(__always)
+    private mutating func didAddEntries() {
+        if parts.isEmpty { return }
         removeTooMany()
+        if parts.value.watchesEntries { enqueueAdded() }
     }
 
     /// `XSETID` may have set the highest number that clients can be told.
@@ -141,6 +148,7 @@ package struct Stream: ~Copyable {
         }
         guard entries.remove(BlockTreeKey(id)) else { return false }
         greatestDeletedID = max(greatestDeletedID, id)
+        if !parts.isEmpty, parts.value.watchesEntries { dequeueDeleted(id) }
         return true
     }
 
@@ -148,6 +156,7 @@ package struct Stream: ~Copyable {
     ///
     /// - Complexity: O(log n).
     package mutating func removeFirstEntries(_ count: Int) {
+        if !parts.isEmpty, parts.value.watchesEntries { willTrim(count) }
         if let undo, count > 0 { undo.value.willRemove(0..<min(count, self.count), from: entries) }
         entries.removeFirst(count)
         mayHaveLooseParts = true
@@ -345,7 +354,7 @@ package struct Stream: ~Copyable {
             countAdded()
         }
         swap(&schedule, &parts.value.schedule)
-        removeTooMany()
+        didAddEntries()
         return cost
     }
 

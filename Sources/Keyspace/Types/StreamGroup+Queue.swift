@@ -28,15 +28,23 @@ extension StreamGroup {
     package var waitingCount: Int { queue.isEmpty ? 0 : queue.value.waiting.count }
     package var passedOverCount: Int { queue.isEmpty ? 0 : queue.value.passedOver.count }
 
+    /// See ``WorkQueue/missedCount``.
+    package var missedCount: Int64 { queue.isEmpty ? 0 : queue.value.missedCount }
+
+    package mutating func noteMissed(_ count: Int) {
+        if isQueue, count > 0 { queue.value.missedCount += Int64(count) }
+    }
+
     /// Whether a consumer may get something at `now`, as far as that can be told without looking at new entries.
     package func mayDeliver(hasNewEntries: Bool, now: Int64) -> Bool {
         room(now: now) > 0
-            && (hasNewEntries || hasLeavingConsumers
+            && (hasNewEntries || hasLeavingConsumers || queuedCount > 0
                 || firstWaiting(upTo: max(now, queue.value.present)) != nil)
     }
 
     /// How many entries may be given out at `now`.
     package func room(now: Int64) -> Int {
+        if queue.value.settings.isPaused { return 0 }
         let most = queue.value.settings.mostPending
         let room = most == 0 ? Int.max : max(Int(most) - heldCount, 0)
         return min(room, queue.value.room(now: now))
@@ -68,6 +76,8 @@ extension StreamGroup {
         var rest = 1000
         /// The first entry that was skipped since it is for another group.
         var firstOfOthers: StreamID?
+        /// The group's position before it read the last new entry.
+        var formerPosition: (lastID: StreamID, entriesRead: Int64?) = (.smallest, nil)
 
         @_lifetime(copy names)
         init(names: Span<UInt8>, _ progress: StreamProgress) {
@@ -82,16 +92,17 @@ extension StreamGroup {
     ///   - consumer: The consumer's number.
     ///   - limit: The most entries.
     ///   - byteLimit: When these have so many bytes, no more are given.
+    ///   - budget: Is charged for the entries.
     ///   - mayWait: Whether the consumer waits if there is nothing.
     ///   - now: The time.
     ///   - entries: The stream's.
     ///   - source: What else is known of the stream.
     /// - Returns: The IDs of the entries, in the order in which they are to be answered.
     mutating func deliver(
-        to consumer: Int, limit: Int, byteLimit: Int, mayWait: Bool, now: Int64,
-        entries: borrowing BlockTree, _ source: inout Source
+        to consumer: Int, limit: Int, byteLimit: Int, _ budget: inout StreamReadBudget,
+        mayWait: Bool, now: Int64, entries: borrowing BlockTree, _ source: inout Source
     ) -> SmallArray<StreamID> {
-        let room = min(limit, room(now: now))
+        let room = min(min(limit, budget.count), room(now: now))
         guard room > 0 else {
             let settings = queue.value.settings
             if mayWait, settings.rate > 0, queue.value.room(now: now) == 0 {
@@ -106,6 +117,13 @@ extension StreamGroup {
         var byteCount = 0
         while ids.count < room, byteCount < byteLimit, let next = next(entries, &source) {
             var pending = next.pending
+            guard budget.admit(next.id, among: entries, names: source.names) else {
+                // An entry that was just read from the stream is unread again.
+                if stored(next.id) == nil { (lastID, entriesRead) = source.formerPosition }
+                break
+            }
+            if pending.lane != 0 { queue.value.rotation.noteTurn(of: pending.lane) }
+            pending.lane = 0
             pending.consumer = consumer
             pending.deliveryTime = now
             pending.deliveryCount += pending.deliveryCount < .max ? 1 : 0
@@ -132,9 +150,11 @@ extension StreamGroup {
             remove(id)
             source.rest -= 1
         }
+        if queuedCount > 0, let next = nextInRotation(entries, &source) { return next }
         while source.rest > 0, queue.value.newCount < WorkQueue.mostPassedOver,
-            let new = takeNew(entries, source)
+            case let position = (lastID, entriesRead), let new = takeNew(entries, source)
         {
+            source.formerPosition = position
             removeIfLeft(new.id)
             if new.isForGroup, stored(new.id) == nil {
                 var pending = PendingEntry(consumer: nil, deliveryTime: 0, deliveryCount: 0)
@@ -149,8 +169,16 @@ extension StreamGroup {
         return nil
     }
 
+    /// Keeps an entry that `next` has returned for the next delivery.
+    private mutating func putAside(_ id: StreamID, _ pending: PendingEntry) {
+        guard stored(id) == nil else { return }
+        var pending = pending
+        (pending.isNew, pending.deliveryTime) = (true, queue.value.present)
+        replace(id, with: pending)
+    }
+
     /// Removes what a consumer had that was removed before the group was a work queue.
-    private mutating func removeIfLeft(_ id: StreamID) {
+    mutating func removeIfLeft(_ id: StreamID) {
         guard hasLeavingConsumers, let consumer = stored(id)?.entry.consumer,
             consumers[consumer].value.isLeaving, !consumers[consumer].value.givesBack
         else { return }
@@ -158,16 +186,16 @@ extension StreamGroup {
     }
 
     /// Reads the next entry of the stream.
-    private mutating func takeNew(
+    mutating func takeNew(
         _ entries: borrowing BlockTree, _ source: borrowing Source
-    ) -> (id: StreamID, keyHash: UInt64, byteCount: Int, isForGroup: Bool)? {
+    ) -> (id: StreamID, keyHash: UInt64, lane: UInt64, byteCount: Int, isForGroup: Bool)? {
         guard let first = lastID.next else { return nil }
-        var found: (id: StreamID, keyHash: UInt64, byteCount: Int, isForGroup: Bool)?
+        var found: (id: StreamID, keyHash: UInt64, lane: UInt64, byteCount: Int, isForGroup: Bool)?
         entries.forEach(in: BlockTreeKey(first)...(.last)) { key, payload in
             let entry = StreamEntry(payload, table: source.names)
             found = (
-                StreamID(key), queue.value.settings.keyHash(of: entry), entry.byteCount,
-                entry.isFor(name.span)
+                StreamID(key), queue.value.settings.keyHash(of: entry),
+                queue.value.settings.lane(of: entry), entry.byteCount, entry.isFor(name.span)
             )
             return false
         }
@@ -242,7 +270,9 @@ extension StreamGroup {
     var due: Int64 {
         guard !queue.isEmpty else { return Entry.noDeadline }
         // What takes many steps lets others go first.
-        if hasLeavingConsumers || queue.value.looksOn || queue.value.recheck != nil {
+        if hasLeavingConsumers || queue.value.looksOn || queue.value.recheck != nil
+            || queue.value.trimmedFrom != nil
+        {
             return queue.value.present
         }
         var due = queue.value.resumption
@@ -282,18 +312,14 @@ extension StreamGroup {
         var cost = takeBackOverdue(now: now, failed: &failed)
         queue.value.present = max(queue.value.present, now)
         if queue.value.resumption <= now { queue.value.resumption = Entry.noDeadline }
+        cost += removeTrimmed(before: entries.firstKey.map { StreamID($0) }, limit: 1000)
         if queue.value.recheck != nil {
             cost += checkAgain(entries, names: source.names)
         } else if queue.value.looksOn {
             let limit = source.rest
             if let next = next(entries, &source) {
                 queue.value.looksOn = false
-                if stored(next.id) == nil {
-                    var pending = next.pending
-                    pending.isNew = true
-                    pending.deliveryTime = queue.value.present
-                    replace(next.id, with: pending)
-                }
+                putAside(next.id, next.pending)
             } else if source.rest > 0 {
                 queue.value.looksOn = false
             }
@@ -334,7 +360,8 @@ extension StreamGroup {
             found.append((id, StoredPendingEntry(trusted: payload, id).entry))
             return found.count < Self.recheckedAtOnce
         }
-        for (id, former) in found where former.isPassedOver == recheck.isOfPassedOver {
+        for (id, former) in found
+        where former.isPassedOver == recheck.isOfPassedOver && !former.isQueued {
             var pending = former
             pending.keyHash = 0
             if let payload = entries.find(BlockTreeKey(id)) {
@@ -366,13 +393,14 @@ extension Stream {
     ///   - consumer: The consumer's.
     ///   - limit: The most entries.
     ///   - byteLimit: When these have so many bytes, no more are given.
+    ///   - budget: Is charged for the entries.
     ///   - mayWait: Whether the consumer waits if there is nothing.
     ///   - now: The time.
     ///   - work: Is raised by what was looked at besides, in bytes.
     /// - Returns: The entries, in the order in which they are to be answered.
     package mutating func deliver(
-        from group: Int, to consumer: Int, limit: Int, byteLimit: Int, mayWait: Bool, now: Int64,
-        work: inout Int
+        from group: Int, to consumer: Int, limit: Int, byteLimit: Int,
+        _ budget: inout StreamReadBudget, mayWait: Bool, now: Int64, work: inout Int
     ) -> SmallArray<StreamID> {
         let table = names.bytes
         var source = StreamGroup.Source(names: table.span, StreamProgress(of: self))
@@ -380,7 +408,7 @@ extension Stream {
         if let undo { beginRecording(group: group, in: undo) }
         defer { if undo != nil { parts.value.setRecorder(nil, ofGroup: group) } }
         let ids = parts.value[group: group].deliver(
-            to: consumer, limit: limit, byteLimit: byteLimit, mayWait: mayWait, now: now,
+            to: consumer, limit: limit, byteLimit: byteLimit, &budget, mayWait: mayWait, now: now,
             entries: entries, &source)
         work += (rest - source.rest) * 256
         if let first = source.firstOfOthers { lookForDone(from: first) }

@@ -166,7 +166,7 @@ package struct StreamGroup: ~Copyable {
     package var pendingCount: Int { pendingEntries.count - leavingCount - untakenCount }
 
     /// How many entries a work queue keeps that no consumer was ever given.
-    var untakenCount: Int { queue.isEmpty ? 0 : queue.value.newCount }
+    package var untakenCount: Int { queue.isEmpty ? 0 : queue.value.newCount }
 
     /// How many entries consumers have.
     package var heldCount: Int { deliveries.count - leavingCount }
@@ -176,13 +176,20 @@ package struct StreamGroup: ~Copyable {
 
     private func endOfPending(isReversed: Bool) -> StreamID? {
         var end: StreamID?
+        var rest = mostSkipped
         pendingEntries.forEach(in: .first ... .last, isReversed: isReversed) { key, payload in
             let id = StreamID(key)
             if !isHidden(StoredPendingEntry(trusted: payload, id).entry) { end = id }
-            return end == nil
+            rest -= 1
+            return end == nil && rest > 0
         }
-        return end
+        guard end == nil, rest == 0 else { return end }
+        let ids = deliveredIDs(in: .smallest ... .largest)
+        return isReversed ? ids.last : ids.first
     }
+
+    /// How many hidden entries a walk passes before it is cheaper to sort the visible ones.
+    private var mostSkipped: Int { untakenCount > 0 ? 256 + 8 * pendingCount : .max }
 
     package func pending(_ id: StreamID) -> PendingEntry? {
         guard let stored = stored(id), !isHidden(stored.entry) else { return nil }
@@ -191,6 +198,13 @@ package struct StreamGroup: ~Copyable {
 
     /// Whether the group keeps something of an entry, be it only until it is its turn.
     package func keeps(_ id: StreamID) -> Bool { stored(id) != nil }
+
+    /// Of how many entries of a range the group keeps something.
+    func keptCount(in range: ClosedRange<StreamID>) -> Int {
+        let end = range.upperBound.next.map { pendingEntries.position(of: BlockTreeKey($0)) }
+        return (end ?? pendingEntries.count)
+            - pendingEntries.position(of: BlockTreeKey(range.lowerBound))
+    }
 
     /// The first entry of a range of which the group keeps something.
     package func firstKept(in range: ClosedRange<StreamID>) -> StreamID? {
@@ -237,9 +251,10 @@ package struct StreamGroup: ~Copyable {
         var order: UInt64 = 0
         let first = listKey(of: StoredPendingEntry(entry: entry, order: 0))
         self[listOf: entry].forEach(
-            in: first...BlockTreeKey(first.high, .max), isReversed: true
+            in: first...BlockTreeKey(first.high, first.low + StoredPendingEntry.orderLimit - 1),
+            isReversed: true
         ) { last, _ in
-            order = last.low + 1
+            order = last.low - first.low + 1
             return false
         }
         add(id, StoredPendingEntry(entry: entry, order: order))
@@ -250,6 +265,8 @@ package struct StreamGroup: ~Copyable {
         _read {
             if entry.isPassedOver {
                 yield queue.value.passedOver
+            } else if entry.lane != 0 {
+                yield queue.value.rotation.entries
             } else if entry.isWaiting {
                 yield queue.value.waiting
             } else {
@@ -259,6 +276,8 @@ package struct StreamGroup: ~Copyable {
         _modify {
             if entry.isPassedOver {
                 yield &queue.value.passedOver
+            } else if entry.lane != 0 {
+                yield &queue.value.rotation.entries
             } else if entry.isWaiting {
                 yield &queue.value.waiting
             } else {
@@ -269,6 +288,7 @@ package struct StreamGroup: ~Copyable {
 
     private func listKey(of stored: StoredPendingEntry) -> BlockTreeKey {
         let entry = stored.entry
+        if entry.isInRotation { return Rotation.key(of: stored) }
         return BlockTreeKey(
             entry.isPassedOver ? entry.keyHash : Self.key(ofTime: entry.deliveryTime),
             stored.order)
@@ -280,7 +300,8 @@ package struct StreamGroup: ~Copyable {
         pendingEntries.set(BlockTreeKey(id), to: stored.payload(id).span)
         let reference = PendingReference(id: id, consumer: entry.consumer)
         self[listOf: entry].set(
-            listKey(of: stored), to: reference.payload(entry.deliveryTime).span)
+            listKey(of: stored),
+            to: reference.payload(entry.lane == 0 ? entry.deliveryTime : 0).span)
         if let consumer = entry.consumer {
             consumers[consumer].value.pendingIDs.set(BlockTreeKey(id), to: Span())
         }
@@ -337,10 +358,17 @@ package struct StreamGroup: ~Copyable {
                 return visit(id, stored.entry)
             }
         } else {
+            var (rest, last) = (mostSkipped, range.lowerBound)
             pendingEntries.forEach(in: keys) { key, payload in
-                let id = StreamID(key)
-                let entry = StoredPendingEntry(trusted: payload, id).entry
-                return isHidden(entry) || visit(id, entry)
+                last = StreamID(key)
+                let entry = StoredPendingEntry(trusted: payload, last).entry
+                guard isHidden(entry) else { return visit(last, entry) }
+                rest -= 1
+                return rest > 0
+            }
+            guard rest == 0 else { return }
+            for id in deliveredIDs(in: last...range.upperBound) {
+                if let entry = pending(id), !visit(id, entry) { return }
             }
         }
     }
@@ -498,7 +526,7 @@ package struct StreamGroup: ~Copyable {
     private func isPossible(_ entry: PendingEntry) -> Bool {
         if entry.isNew {
             guard entry.consumer == nil, entry.deliveryCount == 0, entry.returnCount == 0,
-                !entry.isPassedOver || entry.keyHash != 0
+                !entry.isQueued || entry.lane != 0
             else { return false }
         }
         return !queue.isEmpty

@@ -17,7 +17,11 @@ import Primitives
 /// and, if there is still more,
 ///     most entries, longest age, UInt8 whether done entries go, UInt8 0 or 1 and from where on they are looked for, and the time,
 ///     and for each group UInt8 0, or 1 and what a work queue has,
-/// and of a partition its number
+/// and of a partition its number; or, from ApplyLevel.streamOptions on and only if there are such options,
+///     1000, or 1001 plus the number of a partition,
+///     events ever captured, UInt8 0, or 1 and the rule's prefix, classes of events and limit of values,
+///     and for each work queue: the field of FAIR, UInt8 whether it is paused, the last lane, missed events,
+///         UInt8 0, or 1 and from where on trimmed entries are looked for
 /// ```
 ///
 /// Numbers and byte counts are short (see ``ShortNumber``); those that may be below 0 have their sign in the lowest
@@ -92,7 +96,25 @@ extension Stream {
             return true
         }
         for number in 0..<groupCount where self[group: number].isQueue { return true }
+        return hasOptions
+    }
+
+    /// Whether it has state that came with ``ApplyLevel/streamOptions``.
+    var hasOptions: Bool {
+        if parts.isEmpty { return false }
+        if isCapturing || parts.value.capturedCount > 0 { return true }
+        for number in 0..<groupCount
+        where self[group: number].isQueue && self[group: number].queue.value.hasOptions {
+            return true
+        }
         return false
+    }
+}
+
+extension WorkQueue {
+    fileprivate var hasOptions: Bool {
+        settings.isFair || settings.isPaused || rotation.lastLane != 0 || missedCount > 0
+            || trimmedFrom != nil
     }
 }
 
@@ -109,7 +131,31 @@ extension StreamHead {
             bytes.append(isQueue ? 1 : 0)
             if isQueue { append(stream[group: number].queue.value) }
         }
+        if stream.hasOptions { return appendOptions(of: stream) }
         if let partition = stream.partition { bytes.append(short: UInt64(partition)) }
+    }
+
+    private mutating func appendOptions(of stream: borrowing Stream) {
+        bytes.append(short: UInt64(StreamSharding.partitionLimit + 1 + (stream.partition ?? -1)))
+        bytes.append(short: UInt64(stream.parts.value.capturedCount))
+        bytes.append(stream.isCapturing ? 1 : 0)
+        if let rule = stream.capture {
+            bytes.append(shortCounted: rule.prefix.span)
+            bytes.append(short: UInt64(rule.eventClasses))
+            bytes.append(short: UInt64(rule.valueByteLimit))
+        }
+        for number in 0..<stream.groupCount where stream[group: number].isQueue {
+            appendOptions(of: stream[group: number].queue.value)
+        }
+    }
+
+    private mutating func appendOptions(of queue: borrowing WorkQueue) {
+        let settings = queue.settings
+        bytes.append(shortCounted: settings.fairField.span)
+        bytes.append(settings.isPaused ? 1 : 0)
+        bytes.append(short: queue.rotation.lastLane)
+        bytes.append(short: UInt64(queue.missedCount))
+        append(queue.trimmedFrom)
     }
 
     private mutating func append(_ queue: borrowing WorkQueue) {
@@ -182,9 +228,42 @@ struct StreamFilling {
         }
         guard !reader.isAtEnd else { return }
         let partition = try reader.number()
-        guard partition < StreamSharding.partitionLimit else { throw reader.failure }
-        stream.partition = Int(partition)
+        let limit = UInt64(StreamSharding.partitionLimit)
+        guard partition <= 2 * limit else { throw reader.failure }
+        if partition != limit {
+            stream.partition = Int(partition < limit ? partition : partition - limit - 1)
+        }
+        if partition >= limit { try addOptions(&reader, &stream) }
         try reader.end()
+    }
+
+    private func addOptions(
+        _ reader: inout HeadReader, _ stream: inout Stream
+    ) throws(DecodingFailure) {
+        stream.makeParts()
+        stream.parts.value.watchesEntries = true
+        stream.parts.value.capturedCount = try reader.setting()
+        if try reader.flag() {
+            let prefix = try reader.bytes()
+            guard let eventClasses = UInt16(exactly: try reader.number()),
+                case let valueByteLimit = try reader.number(),
+                valueByteLimit <= CaptureRule.largestValueByteLimit,
+                !isFromClient || stream.canCapture && missing.last == 0
+            else { throw reader.failure }
+            stream.parts.value.capture = CaptureRule(
+                prefix: prefix, eventClasses: eventClasses, valueByteLimit: Int(valueByteLimit))
+        }
+        for group in 0..<stream.groupCount where stream[group: group].isQueue {
+            let (field, isPaused) = (try reader.bytes(), try reader.flag())
+            let (lane, missedCount) = (try reader.number(), try reader.setting())
+            let trimmedFrom = try reader.flag() ? try reader.id() : nil
+            stream[group: group].queue.value.settings.fairField = field
+            stream[group: group].queue.value.settings.isPaused = isPaused
+            stream[group: group].queue.value.rotation.noteTurn(of: lane)
+            stream[group: group].queue.value.missedCount = missedCount
+            stream[group: group].queue.value.trimmedFrom = trimmedFrom
+        }
+        guard stream.hasOptions else { throw reader.failure }
     }
 
     /// Of seconds and of IDs for each producer.

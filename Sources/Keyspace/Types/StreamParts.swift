@@ -11,6 +11,12 @@ struct StreamParts: ~Copyable {
     private(set) var producers = Box<StreamProducers>()
     var schedule = Box<StreamSchedule>()
     var retention = StreamRetention()
+    /// Set through ``Keyspace/setCapture(_:of:)``, which keeps the keyspace's index.
+    var capture: CaptureRule?
+    /// The `seq` of the last captured event.
+    var capturedCount: Int64 = 0
+    /// Whether the stream may have a fair queue or a capture rule. It only saves work, and is never cleared.
+    var watchesEntries = false
     /// From where on entries are looked for that no group needs; `nil`: all were looked at.
     var sweepStart: StreamID?
     /// When that was done last; 0 when it has yet to begin.
@@ -135,6 +141,7 @@ struct StreamParts: ~Copyable {
         StreamPartsImage(
             idempotence: idempotence, retention: retention, sweepStart: sweepStart,
             sweepTime: sweepTime, groupsDue: groupsDue, partition: partition,
+            capturedCount: capturedCount,
             scheduledCount: schedule.isEmpty ? nil : schedule.value.addedCount,
             producerCounts: producers.isEmpty
                 ? nil : (producers.value.nextNumber, producers.value.duplicateCount))
@@ -143,6 +150,7 @@ struct StreamParts: ~Copyable {
     mutating func restore(_ image: StreamPartsImage) {
         (idempotence, retention) = (image.idempotence, image.retention)
         (sweepStart, sweepTime, groupsDue) = (image.sweepStart, image.sweepTime, image.groupsDue)
+        capturedCount = image.capturedCount
         if let count = image.scheduledCount {
             schedule.value.addedCount = count
         } else {
@@ -173,6 +181,11 @@ struct StreamParts: ~Copyable {
             walksProducers = true
         case .addedProducerID(let number): producers.value.remove(number, undo: nil)
         case .removedProducerID(let number): producers.value.add(number, bytes)
+        case .addedCapture: capture = nil
+        case .replacedCapture(let eventClasses, let valueByteLimit):
+            capture = CaptureRule(
+                prefix: [UInt8](copying: bytes), eventClasses: eventClasses,
+                valueByteLimit: valueByteLimit)
         case .scheduled(let id): schedule.value.remove(id)
         case .unscheduled(let id):
             schedule.value.insert(id, bytes, ScheduledEntry(trusted: bytes).recurrence)

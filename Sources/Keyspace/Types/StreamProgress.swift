@@ -45,6 +45,12 @@ package struct StreamProgress {
 
     /// How many entries a group has yet to read; `nil`: unknown.
     package func lag(of group: borrowing StreamGroup) -> Int64? {
+        let backlogCount = Int64(group.fairBacklogCount)
+        if group.isFair { return backlogCount }
+        return unreadCount(of: group).map { $0 + backlogCount }
+    }
+
+    private func unreadCount(of group: borrowing StreamGroup) -> Int64? {
         if addedCount == 0 || count == 0 { return 0 }
         if group.lastID < firstID, greatestDeletedID < firstID { return count }
         if let entriesRead = group.entriesRead, !mayLackEntry(from: group.lastID) {

@@ -168,6 +168,10 @@ extension SnapshotDecoder {
         if deadline != Keyspace.noDeadline { keyspace.setDeadline(deadline, at: &place) }
         let stream = keyspace.findStream(at: place)
         let filling = try StreamFilling(head, &keyspace[stream], isFromClient: isFromClient)
+        guard level >= ApplyLevel.streamOptions || !keyspace[stream].hasOptions else {
+            throw DecodingFailure(what: "head of a stream", offset: 0)
+        }
+        keyspace.indexCapture(of: stream.entry, by: 1)
         guard level < ApplyLevel.spreadRules else { return (stream, filling) }
         for group in 0..<keyspace[stream].groupCount where keyspace[stream][group: group].isQueue {
             guard !keyspace[stream][group: group].queue.value.deliveries.hasPhase else {

@@ -15,8 +15,14 @@ package struct WorkQueueSettings: Equatable, Sendable {
     /// How many entries with the same value of this field may be under way at a time.
     package var mostOfKey: Int64 = 0
     package var keyField: [UInt8] = []
+    /// The field whose values are served in rotation; empty: entries are served in their order.
+    package var fairField: [UInt8] = []
+    /// Whether no entry is delivered.
+    package var isPaused = false
 
     package init() {}
+
+    package var isFair: Bool { !fairField.isEmpty }
 
     /// How long an entry waits that has come back: each time twice as long, and up to an eighth more, which `seed`
     /// decides.
@@ -30,10 +36,18 @@ package struct WorkQueueSettings: Equatable, Sendable {
 
     /// Stands for the value that an entry has of ``keyField``; 0 where nothing depends on it.
     func keyHash(of entry: borrowing StreamEntry) -> UInt64 {
-        guard mostOfKey > 0 else { return 0 }
+        mostOfKey > 0 ? Self.hash(of: keyField, in: entry) : 0
+    }
+
+    /// The entry's lane in the ``Rotation``; 0 unless the queue is fair. Entries without the field share one.
+    func lane(of entry: borrowing StreamEntry) -> UInt64 {
+        isFair ? max(Self.hash(of: fairField, in: entry), Rotation.commonLane) : 0
+    }
+
+    private static func hash(of field: [UInt8], in entry: borrowing StreamEntry) -> UInt64 {
         var hash: UInt64 = 0
         entry.forEachField { name, value in
-            if hash == 0, name.isSame(as: keyField.span) {
+            if hash == 0, name.isSame(as: field.span) {
                 hash = max(StreamFields.hash(of: name, value, seed: 0), 1)
             }
         }
@@ -50,6 +64,8 @@ struct WorkQueue: ~Copyable {
     var waiting = BlockTree(blockByteCount: 1024)
     /// The same of those that were passed over, by what stands for their value.
     var passedOver = BlockTree(blockByteCount: 1024)
+    /// The backlog of a fair queue.
+    var rotation = Rotation()
     /// By what stands for a value, how many entries with it are under way: given out, or waiting.
     private var underWay = BlockTree(blockByteCount: 1024)
     /// How many entries are new: see ``PendingEntry/isNew``.
@@ -65,6 +81,10 @@ struct WorkQueue: ~Copyable {
     var looksOn = false
     /// Which pending entries have yet to be looked at again since `PERKEY` was changed.
     var recheck: Recheck?
+    /// From which ID on a fair queue may still list entries that were trimmed.
+    var trimmedFrom: StreamID?
+    /// How many events of a capture stream were trimmed before the group had acknowledged them.
+    var missedCount: Int64 = 0
 
     /// First come those that are under way, then those that were passed over.
     struct Recheck: Equatable {
@@ -116,11 +136,14 @@ struct WorkQueue: ~Copyable {
         deliveries.take(Int64(count), ofPeriod: settings.ratePeriod, at: now)
     }
 
-    var byteCount: Int { waiting.byteCount + passedOver.byteCount + underWay.byteCount }
+    var byteCount: Int {
+        waiting.byteCount + passedOver.byteCount + underWay.byteCount + rotation.entries.byteCount
+    }
 
     var memoryByteCount: Int {
         MemoryLayout<WorkQueue>.size + waiting.memoryByteCount + passedOver.memoryByteCount
-            + underWay.memoryByteCount + settings.keyField.count
+            + underWay.memoryByteCount + rotation.entries.memoryByteCount + settings.keyField.count
+            + settings.fairField.count
     }
 
     /// Frees up to `limit` blocks of a queue that is used no more.
@@ -129,6 +152,7 @@ struct WorkQueue: ~Copyable {
     mutating func freeSome(limit: Int) -> Int {
         var freed = waiting.freeSome(limit: limit)
         if freed < limit { freed += passedOver.freeSome(limit: limit - freed) }
+        if freed < limit { freed += rotation.entries.freeSome(limit: limit - freed) }
         return freed < limit ? freed + underWay.freeSome(limit: limit - freed) : freed
     }
 }

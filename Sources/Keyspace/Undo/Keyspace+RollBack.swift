@@ -77,6 +77,10 @@ extension Keyspace {
         willChange(entry)
         assign(Self.noDeadline, to: entry)
         refresh(&place, entry: entry)
+        // The records may change a stream's capture rule. A stream keeps its entry.
+        let isStream = entry.type == .stream
+        if isStream { indexCapture(of: entry, by: -1) }
+        defer { if isStream { indexCapture(of: entry, by: 1) } }
         while let record = log.value.last {
             if let header = record.value(as: KeyHeader.self) { return restore(header, at: place) }
             if place.type == .stream {

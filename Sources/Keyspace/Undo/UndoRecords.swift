@@ -97,6 +97,7 @@ struct StreamPartsImage: StackRecord {
     var sweepTime: Int64 = 0
     var groupsDue = Entry.noDeadline
     var partition: Int?
+    var capturedCount: Int64 = 0
     var scheduledCount: UInt64?
     var producerCounts: (added: UInt64, duplicates: UInt64)?
 }
@@ -113,6 +114,9 @@ enum StreamUndo: StackRecord {
     case addedProducerID(UInt64)
     /// Bytes: the stored ID.
     case removedProducerID(UInt64)
+    case addedCapture
+    /// Bytes: the former rule's prefix.
+    case replacedCapture(eventClasses: UInt16, valueByteLimit: Int)
     case scheduled(StreamID)
     /// Bytes: the ``ScheduledEntry``.
     case unscheduled(StreamID)
@@ -155,15 +159,22 @@ struct WorkQueueImage {
     private let resumption: Int64
     private let looksOn: Bool
     private let recheck: WorkQueue.Recheck?
+    private let lastLane: UInt64
+    private let trimmedFrom: StreamID?
+    private let missedCount: Int64
 
     init(of queue: borrowing WorkQueue) {
         (settings, present, deliveries) = (queue.settings, queue.present, queue.deliveries)
         (resumption, looksOn, recheck) = (queue.resumption, queue.looksOn, queue.recheck)
+        (lastLane, trimmedFrom) = (queue.rotation.lastLane, queue.trimmedFrom)
+        missedCount = queue.missedCount
     }
 
     func restore(_ queue: inout WorkQueue) {
         (queue.settings, queue.present, queue.deliveries) = (settings, present, deliveries)
         (queue.resumption, queue.looksOn, queue.recheck) = (resumption, looksOn, recheck)
+        (queue.trimmedFrom, queue.missedCount) = (trimmedFrom, missedCount)
+        queue.rotation.noteTurn(of: lastLane)
     }
 }
 
@@ -174,4 +185,5 @@ struct FlushedKeys {
     let counts: (keys: Int, leases: Int, partitions: Int, shardedStreams: Int, bytes: Int)
     let timedCount: Int
     let kept: (count: Int, byteCount: Int)
+    let captures: CaptureIndex
 }

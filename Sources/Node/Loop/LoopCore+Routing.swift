@@ -499,11 +499,12 @@ extension LoopCore {
                 slot: location.slot, group: group, isRead: !isWrite, for: requester, now: now)
         }
         // A leader elsewhere may not have heard yet that this node's memory is full. Only the leader knows whether a
-        // transaction with `ONCE` was done before, or whether a move needs memory here.
+        // transaction with `ONCE` was done before, or whether a move or a `STREAM.SET` needs memory here.
         if request.bytes.count >= replicas.memory.obtainable, isWrite, requester.sequence == nil,
             services.cluster.isReplicatedHere(group),
             !services.executor.beginsWithOnce(row, request),
             services.executor.table.rows[row].loanStep == nil,
+            services.executor.table.rows[row].shardedUse != .streamSet,
             let error = services.executor.memoryError(row, request)
         {
             services.statistics.memoryRefusals += 1

@@ -271,6 +271,7 @@ struct EntryApplier {
         if writeCount > 0 { machine.lastSlot = applying.context.slot }
         machine.writtenByteCount += applying.offset - firstOffset
         machine.lookForGarbage()
+        if machine.captureUse != .none { machine.noteCaptures() }
         return meter.cost
     }
 
@@ -447,6 +448,7 @@ struct EntryApplier {
                     text: String(decoding: [UInt8](copying: bytes), as: UTF8.self))
             else { return applying.stopBeforeUnreadable() }
             guard machine.adopt(rules) else { break }
+            machine.endSpreadCaptures(applying.context)
             // This drops the clients that are blocked on moving keys, because no write would reach them here.
             blocked.serve(
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)

@@ -135,7 +135,16 @@ extension CommandExecutor {
                 wantsEvents = $0.locate(request[key], now: context.now).hasEnded
             }
         }
-        guard wantsEvents || machine.interest.wantsKeys else {
+        var capture: ChangeCapture?
+        if machine.captureUse != .none {
+            machine.withKeyspace(of: database) { keyspace in
+                if keyspace.captures.isEmpty { return }
+                capture = ChangeCapture(
+                    before: request, table.rows[row].keys, table.heard[row].events, in: keyspace,
+                    now: context.now)
+            }
+        }
+        guard wantsEvents || machine.interest.wantsKeys || capture != nil else {
             return try machine.write(body, request, isHeard: machine.hasWaiters, &context, &reply)
         }
         let misses = misses(of: row, request, on: machine, context)
@@ -145,7 +154,7 @@ extension CommandExecutor {
         var events: KeyEvents?
         machine.withKeyspace(of: database) { keyspace in
             swap(&earlier, &keyspace.changes)
-            guard wantsEvents else { return }
+            guard wantsEvents || capture != nil else { return }
             events = KeyEvents(
                 before: request, table.rows[row].keys, table.heard[row].events, in: keyspace,
                 now: context.now)
@@ -167,7 +176,8 @@ extension CommandExecutor {
         }
         machine.withKeyspace(of: database) { keyspace in
             let told = events.take()?.events(after: request, in: keyspace) ?? []
-            tell(told, to: listener, of: machine, in: database)
+            if wantsEvents { tell(told, to: listener, of: machine, in: database) }
+            capture?.append(machine.captured(told, areOfWrite: true), to: &keyspace, &context)
             guard machine.interest.wantsKeys else { return }
             if let listener {
                 listener.audience.note(keyspace.changes, in: database)

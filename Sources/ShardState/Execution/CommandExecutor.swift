@@ -249,6 +249,11 @@ package struct CommandExecutor: ~Copyable {
             if table.isOfPartitions(row) || table.rows[row].shardKind != nil {
                 machine.noteShardedStreams(in: context.database)
             }
+            if table.rows[row].shardKind != nil {
+                machine.checkRestoredCapture(at: request[2], context)
+            }
+        } else if table.rows[row].shardedUse == .streamSet {
+            machine.noteCaptures()
         }
     }
 

@@ -285,8 +285,11 @@ package struct DispatchTable: Sendable {
         row.isMessage = message?.isPublishing == true
         row.drawsAtRandom = command.traits.contains(.drawsAtRandom)
         row.alwaysBlocks = command.block?.isMandatory == true
+        // Releases whose `STREAM.SET` never grows apply it whatever the budget.
         row.isBudgeted =
-            runsScript || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
+            runsScript
+            || bodies.growthEstimate != nil && command.flags.contains(.denyOOM)
+                && command.shardedUse != .streamSet
         row.isSimple =
             kind.concernsShard && shardKind == nil && script == nil && message == nil
             && command.keys.positions.isFirstArgument && abs(command.arity) > 1

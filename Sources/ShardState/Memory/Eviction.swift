@@ -66,8 +66,10 @@ extension StateMachine {
                 step.keyCount += keyspace.evict(
                     print, within: eviction.scope, now: now, index: index.rawValue)
             }
-            step.byteCount = before - keyspace.memoryByteCount
-            step.changed = tellOwnChanges(of: &keyspace, in: database, work: &step.work)
+            step.changed = tellOwnChanges(
+                of: &keyspace, in: database, isMemoryFull: true, now: now, work: &step.work)
+            // Captured events take back some of it.
+            step.byteCount = max(0, before - keyspace.memoryByteCount)
         }
         return step
     }

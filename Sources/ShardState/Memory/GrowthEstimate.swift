@@ -6,7 +6,7 @@ import RESP
 package struct GrowthEstimate {
     /// According to the applied state. The write is refused if this doesn't fit.
     package var byteCount = 0
-    /// The ``ScriptForecast`` of its scripts.
+    /// The ``ScriptForecast`` of its scripts, and by how much writes in flight may enlarge the values that it captures.
     package var scriptByteCount = 0
     /// How many of its commands copy from keys, which writes in flight may still enlarge.
     package var copyCount = 0
@@ -45,6 +45,59 @@ extension CommandExecutor {
         return GrowthEstimate(
             byteCount: machine.estimateGrowth(body, request, &context),
             copyCount: table.rows[row].isBudgeted && !table.rows[row].isSimple ? 1 : 0)
+    }
+
+    /// Adds the events that a write or transaction will append to capture streams. A script's are part of its forecast.
+    ///
+    /// - Returns: Whether the write must be refused while memory is full, because it could grow a stream without bound.
+    @inline(never)
+    package func addCapturedEvents(
+        of row: Int, _ request: borrowing Request, on machine: StateMachine,
+        in database: DatabaseID, now: Int64, pendingByteCount: Int,
+        to estimate: inout GrowthEstimate
+    ) -> Bool {
+        let pendingByteCount = pendingByteCount + estimate.byteCount
+        func add(_ row: Int, _ command: borrowing Request, pendingByteCount: Int) -> Bool {
+            var events = (known: 0, possible: 0)
+            machine.withKeyspace(of: database) { keyspace in
+                if keyspace.captures.isEmpty { return }
+                events = ChangeCapture.estimate(
+                    command, table.rows[row].keys, table.heard[row].events, in: keyspace, now: now,
+                    pendingByteCount: pendingByteCount)
+            }
+            estimate.byteCount += events.known
+            estimate.scriptByteCount += events.possible
+            return events.known > 0
+        }
+        guard table.isTransaction(row) else {
+            return add(row, request, pendingByteCount: pendingByteCount)
+        }
+        var frame = RequestFrame()
+        var needsMemory = false
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            guard case .command? = TransactionRequest.Queued(word),
+                case let bytes = word.extracting(1..<word.count),
+                let row = parseKept(bytes, into: &frame), !table.isTransaction(row),
+                table.rows[row].acceptsCount(frame.count)
+            else { continue }
+            let pending = pendingByteCount + request.bytes.count
+            if add(row, Request(bytes: bytes, frame: frame), pendingByteCount: pending) {
+                needsMemory = true
+            }
+        }
+        return needsMemory
+    }
+
+    /// Whether the request is a `STREAM.SET` of an existing stream. Workers and operators need it to drain the stream when memory is full.
+    package func configuresStream(
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID,
+        now: Int64
+    ) -> Bool {
+        guard table.rows[row].shardedUse == .streamSet else { return false }
+        var exists = false
+        machine.withKeyspace(of: database) { exists = $0.locate(request[1], now: now).isPresent }
+        return exists
     }
 
     private func mayPublish(_ row: Int, _ request: borrowing Request, on machine: StateMachine)

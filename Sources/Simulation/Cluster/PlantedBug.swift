@@ -112,6 +112,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case staleReadMissesOwnWrite = "stale-read-misses-own-write"
     case wakingRenewsLease = "waking-renews-lease"
     case sleepsThroughSilence = "sleeps-through-silence"
+    case capturedEventLost = "captured-event-lost"
+    case capturedEventRepeated = "captured-event-repeated"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -137,7 +139,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
             .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
             .freshnessUnapplied, .staleReadMissesOwnWrite, .wakingRenewsLease,
-            .sleepsThroughSilence,
+            .sleepsThroughSilence, .capturedEventLost, .capturedEventRepeated,
         ]
         let ofFailovers: [Self] = [
             .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,
@@ -289,6 +291,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .staleReadMissesOwnWrite: "a stale read misses its own connection's write"
         case .wakingRenewsLease: "an idle shard's leader takes its lease for renewed when it wakes"
         case .sleepsThroughSilence: "an idle shard doesn't wake when its leader falls silent"
+        case .capturedEventLost: "the expiry of a key is not captured if a write finds it expired"
+        case .capturedEventRepeated: "an expiry step captures an event twice"
         case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
         case .scriptInfoCountsHeap:
             "INFO in a script counts removed TTLs until a snapshot is loaded"
@@ -412,6 +416,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .staleReadMissesOwnWrite: .node(.staleReadMissesOwnWrite)
         case .wakingRenewsLease: .raft(.wakingRenewsLease)
         case .sleepsThroughSilence: .node(.sleepsThroughSilence)
+        case .capturedEventLost: .node(.capturedEventLost)
+        case .capturedEventRepeated: .node(.capturedEventRepeated)
         case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
         case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }

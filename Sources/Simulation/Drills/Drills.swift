@@ -24,6 +24,8 @@ struct Drills {
         Queue(take: "BLPOP Q 0"), Queue(take: "BRPOP Q 60"), Queue(take: "BLMPOP 0 1 Q LEFT"),
         Queue(take: "BLMOVE Q taken LEFT RIGHT 0"),
         Queue(take: "BZPOPMIN Q 0", add: "ZADD Q 1 N", count: "ZCARD Q"),
+        Queue(take: "BLMOVEM Q taken LEFT RIGHT 60 COUNT 1 BULK"),
+        Queue(take: "BZMOVE Q ranked MIN 0 COUNT 1", add: "ZADD Q 1 N", count: "ZCARD Q"),
     ]
 
     let world: World
@@ -73,6 +75,10 @@ struct Drills {
             StalenessDrill(self, isPartition: round % 2 == 0).run()
             for client in DrillClients.numbers { disconnect(client) }
         }
+        guard world.isFaultless else { return }
+        key = "capture"
+        CaptureDrill(self).run()
+        disconnect(producer)
     }
 
     // MARK: Drills

@@ -149,10 +149,13 @@ package struct ScriptCallDrawer {
         let group = command.group
         let isLexical = command.name.hasSuffix("bylex") || command.name == "zlexcount"
         switch name {
-        case "numkeys", "numfields", "numids": return ["\(repeatCount)"]
+        case "numkeys", "numfields", "numids", "num-members": return ["\(repeatCount)"]
         case "cursor", "destination-db", "min-idle-time": return ["0"]
         case "index" where command.name == "select": return ["0"]
         case "pattern": return ["*", "*1*"]
+        case "prefix": return ["", "hash", "list1"]
+        case "classes": return ["A", "gxh"]
+        case "max-bytes", "maxsize": return ["100", "4096"]
         case "section": return ["keyspace", "everything"]
         case "type": return ["string", "hash"]
         case "encoding": return ["u8", "i16"]

@@ -1,0 +1,123 @@
+import Primitives
+
+/// Streams that capture keyspace events. They are changed through the ordinary mutators, which provide snapshots and rollback.
+extension Keyspace {
+    /// Whether a write may have to be captured, now or after a rollback.
+    package var mayCapture: Bool { !captures.isEmpty || undo != nil }
+
+    /// Sets, replaces or removes a stream's rule.
+    package mutating func setCapture(_ rule: CaptureRule?, of stream: StreamPlace) {
+        precondition(rule == nil || self[stream].canCapture, "a stream that may refuse events")
+        indexCapture(of: stream.entry, by: -1)
+        self[stream].setCapture(rule)
+        indexCapture(of: stream.entry, by: 1)
+    }
+
+    /// Lists the rule of a stream that enters the keyspace, or with -1 leaves it.
+    @inline(never)
+    mutating func indexCapture(of entry: Entry, by difference: Int) {
+        guard let rule = entry.stream.capture else { return }
+        if difference > 0 {
+            captures.insert(rule, of: entry.key)
+        } else {
+            captures.remove(rule, of: entry.key)
+        }
+    }
+
+    /// The rule of the stream at `key`, even if it has expired.
+    package func captureRule(at key: Span<UInt8>) -> CaptureRule? {
+        let place = locate(key, now: .min)
+        return place.type == .stream ? self[findStream(at: place)].capture : nil
+    }
+
+    // MARK: Values
+
+    /// The ``CapturedValue/size`` of a key; 0 if it is absent.
+    package func capturedSize(at place: borrowing Place) -> Int {
+        place.isPresent ? CapturedValue.size(of: presentEntry(place)) : 0
+    }
+
+    /// Copies the value of a key that is present, or has expired and is not removed yet.
+    package func capturedValue(at place: borrowing Place, byteLimit: Int) -> CapturedValue? {
+        check(place)
+        guard let entry = place.entry, !entry.isLease else { return nil }
+        return CapturedValue(
+            of: entry, byteLimit: byteLimit, now: place.isPresent ? place.now : .min)
+    }
+
+    /// Adds to ``KeyChanges/lastValues`` a key that is about to expire, if a rule wants its value.
+    ///
+    /// - Returns: How many bytes were copied.
+    @inline(never)
+    mutating func keepLastValue(of entry: Entry) -> Int {
+        guard changes.areHeard, let limit = captures.valueByteLimit(for: entry.key), limit > 0
+        else { return 0 }
+        let value = CapturedValue(of: entry, byteLimit: limit, now: .min)
+        changes.lastValues.append(([UInt8](copying: entry.key), value))
+        return value.size <= limit ? value.size : 0
+    }
+
+    // MARK: Events
+
+    /// Appends an event to a capture stream.
+    ///
+    /// - Parameters:
+    ///   - event: The event's name.
+    ///   - key: The key that it concerns.
+    ///   - value: The key's value, if the event has one.
+    ///   - byteLimit: Up to which size the value is included.
+    ///   - stream: Where the stream is.
+    ///   - now: The time.
+    package mutating func append(
+        event: Span<UInt8>, of key: Span<UInt8>, value: CapturedValue?, byteLimit: Int,
+        to stream: StreamPlace, now: Int64
+    ) {
+        var fields = StreamFields()
+        fields.append("event", event)
+        fields.append("key", key)
+        let sequence = DecimalText(self[stream].parts.value.capturedCount + 1)
+        fields.append("seq", sequence.bytes)
+        value?.append(to: &fields, byteLimit: byteLimit)
+        self[stream].appendEvent(fields, now: now)
+    }
+
+    /// Removes the rule of the stream at `key`, and tells its consumers so with the event `capture-ended`.
+    package mutating func endCapture(at key: Span<UInt8>, now: Int64) {
+        guard let rule = captureRule(at: key) else { return }
+        let stream = findStream(at: locate(key, now: .min))
+        let event: StaticString = "capture-ended"
+        append(
+            event: event.bytes, of: rule.prefix.span, value: nil, byteLimit: 0, to: stream, now: now
+        )
+        setCapture(nil, of: stream)
+    }
+}
+
+extension Stream {
+    package var capture: CaptureRule? { parts.isEmpty ? nil : parts.value.capture }
+    package var isCapturing: Bool { !parts.isEmpty && parts.value.capture != nil }
+
+    /// Whether there will always be an ID for the next event. Commands keep that true of a capture stream.
+    package var canCapture: Bool {
+        scheduledCount == 0 && partition == nil && lastID.milliseconds < 1 << 62
+    }
+
+    fileprivate mutating func setCapture(_ rule: CaptureRule?) {
+        makeParts()
+        if let undo, let former = capture {
+            undo.value.record(
+                .replacedCapture(
+                    eventClasses: former.eventClasses, valueByteLimit: former.valueByteLimit),
+                former.prefix.span)
+        } else {
+            undo?.value.record(.addedCapture)
+        }
+        (parts.value.capture, parts.value.watchesEntries) = (rule, true)
+    }
+
+    fileprivate mutating func appendEvent(_ fields: consuming StreamFields, now: Int64) {
+        guard let id = nextID(now: now) else { preconditionFailure("no ID after \(lastID)") }
+        parts.value.capturedCount += 1
+        append(id, fields)
+    }
+}

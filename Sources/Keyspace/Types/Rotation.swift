@@ -1,0 +1,33 @@
+/// The backlog of a fair queue: one FIFO *lane* for each value of its field, served round-robin in the order of the values' hashes.
+///
+/// Invariant: between two turns of a lane, every other lane that had entries all the time gets one.
+struct Rotation: ~Copyable {
+    /// For entries without the field, and for the remaining backlog of a queue that is no longer fair.
+    static var commonLane: UInt64 { 1 }
+
+    /// A ``PendingReference`` for each entry, by lane and position. It follows from the group's pending entries.
+    var entries = BlockTree(blockByteCount: 1024)
+    /// The lane that had the last turn; 0 before the first.
+    private(set) var lastLane: UInt64 = 0
+
+    /// Where an entry is listed. One that `PERKEY` has released comes before those of its lane that were never considered.
+    static func key(of stored: StoredPendingEntry) -> BlockTreeKey {
+        assert(stored.entry.isInRotation, "an entry without a lane")
+        return BlockTreeKey(
+            stored.entry.lane,
+            stored.order + (stored.entry.isQueued ? StoredPendingEntry.orderLimit : 0))
+    }
+
+    /// The first entry of the lane whose turn it is.
+    ///
+    /// - Complexity: O(log n).
+    var next: StreamID? {
+        let following = entries.firstKey(notBefore: BlockTreeKey(lastLane &+ 1, 0))
+        guard let key = following ?? entries.firstKey, let payload = entries.find(key) else {
+            return nil
+        }
+        return PendingReference(trusted: payload, 0).id
+    }
+
+    mutating func noteTurn(of lane: UInt64) { lastLane = lane }
+}
