@@ -26,7 +26,7 @@ def port() -> Iterator[int]:
         yield nodes.nodes[1]["plain_port"]
 
 
-@pytest.mark.parametrize("name", ["Cache", "Queue", "Lock", "Throttle", "Sessions", "Rate limit"])
+@pytest.mark.parametrize("name", ["Cache", "Queue", "Lock", "Throttle", "Sessions", "Change capture", "Rate limit"])
 def test_readme_example(port: int, name: str) -> None:
     setup, example = code_after("## Examples"), code_after(f"**{name}**")
     expected = re.findall(r"^print\(.*\) +# (.*)$", example, re.MULTILINE)
