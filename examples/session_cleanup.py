@@ -21,7 +21,11 @@ USERS = [f"user{number}" for number in range(20)]
 
 def log_in(user: str, milliseconds: int) -> str:
     key = SESSION + secrets.token_hex()
-    r.pipeline().hset(key, "user", user).pexpire(key, milliseconds).sadd(INDEX + user, key).execute()
+    with r.pipeline() as transaction:
+        transaction.hset(key, "user", user)
+        transaction.pexpire(key, milliseconds)
+        transaction.sadd(INDEX + user, key)
+        transaction.execute()
     return key
 
 
