@@ -11,6 +11,7 @@ struct Rotation: ~Copyable {
     private(set) var lastLane: UInt64 = 0
 
     /// Where an entry is listed. One that `PERKEY` has released comes before those of its lane that were never considered.
+    @inline(never)
     static func key(of stored: StoredPendingEntry) -> BlockTreeKey {
         assert(stored.entry.isInRotation, "an entry without a lane")
         return BlockTreeKey(

@@ -98,6 +98,7 @@ extension StreamGroup {
     ///   - entries: The stream's.
     ///   - source: What else is known of the stream.
     /// - Returns: The IDs of the entries, in the order in which they are to be answered.
+    @inline(__always)
     mutating func deliver(
         to consumer: Int, limit: Int, byteLimit: Int, _ budget: inout StreamReadBudget,
         mayWait: Bool, now: Int64, entries: borrowing BlockTree, _ source: inout Source
@@ -186,6 +187,7 @@ extension StreamGroup {
     }
 
     /// Reads the next entry of the stream.
+    @inline(__always)
     mutating func takeNew(
         _ entries: borrowing BlockTree, _ source: borrowing Source
     ) -> (id: StreamID, keyHash: UInt64, lane: UInt64, byteCount: Int, isForGroup: Bool)? {

@@ -286,6 +286,7 @@ package struct StreamGroup: ~Copyable {
         }
     }
 
+    @inline(__always)
     private func listKey(of stored: StoredPendingEntry) -> BlockTreeKey {
         let entry = stored.entry
         if entry.isInRotation { return Rotation.key(of: stored) }

@@ -47,6 +47,7 @@ package struct StreamReadBudget: Sendable {
     }
 
     /// The same for an entry that takes so many bytes in a reply.
+    @inline(__always)
     package mutating func admit(byteCount size: Int) -> Bool {
         let cost = limitsSize ? size + extraByteCount + headerByteCount : 0
         guard count > 0, isFirst || cost <= byteCount else {

@@ -35,15 +35,18 @@ package struct WorkQueueSettings: Equatable, Sendable {
     }
 
     /// Stands for the value that an entry has of ``keyField``; 0 where nothing depends on it.
+    @inline(__always)
     func keyHash(of entry: borrowing StreamEntry) -> UInt64 {
         mostOfKey > 0 ? Self.hash(of: keyField, in: entry) : 0
     }
 
     /// The entry's lane in the ``Rotation``; 0 unless the queue is fair. Entries without the field share one.
+    @inline(__always)
     func lane(of entry: borrowing StreamEntry) -> UInt64 {
         isFair ? max(Self.hash(of: fairField, in: entry), Rotation.commonLane) : 0
     }
 
+    @inline(never)
     private static func hash(of field: [UInt8], in entry: borrowing StreamEntry) -> UInt64 {
         var hash: UInt64 = 0
         entry.forEachField { name, value in
