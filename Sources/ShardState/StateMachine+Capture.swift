@@ -52,13 +52,9 @@ extension StateMachine {
         }
     }
 
-    /// The events as they are captured; they differ only under a planted bug.
-    func captured(_ events: [KeyEvents.Event], areOfWrite: Bool) -> [KeyEvents.Event] {
-        switch fault {
-        case .capturedEventLost where areOfWrite: events.filter { $0.name != "expired" }
-        case .capturedEventRepeated where !areOfWrite: events + events.suffix(1)
-        default: events
-        }
+    /// The events of a write as they are captured; they differ only under a planted bug.
+    func captured(_ events: [KeyEvents.Event]) -> [KeyEvents.Event] {
+        fault == .capturedEventLost ? events.filter { $0.name != "expired" } : events
     }
 }
 

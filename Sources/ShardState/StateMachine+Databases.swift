@@ -113,9 +113,9 @@ extension StateMachine {
             let events = KeyEvents.events(ofExpiry: keyspace.changes)
             if interest.wantsEvents { local?.audience.tell(events, in: database, work: &work) }
             let capture = ChangeCapture(after: keyspace.changes)
-            work += capture.append(
-                captured(events, areOfWrite: false), to: &keyspace, isMemoryFull: isMemoryFull,
-                now: now)
+            for _ in 0..<(fault == .capturedEventRepeated ? 2 : 1) {
+                work += capture.append(events, to: &keyspace, isMemoryFull: isMemoryFull, now: now)
+            }
         }
         local?.audience.note(keyspace.changes, in: database)
         local?.audience.tellChangedKeys(by: nil, on: self)

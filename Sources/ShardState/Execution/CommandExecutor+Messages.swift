@@ -177,7 +177,7 @@ extension CommandExecutor {
         machine.withKeyspace(of: database) { keyspace in
             let told = events.take()?.events(after: request, in: keyspace) ?? []
             if wantsEvents { tell(told, to: listener, of: machine, in: database) }
-            capture?.append(machine.captured(told, areOfWrite: true), to: &keyspace, &context)
+            capture?.append(machine.captured(told), to: &keyspace, &context)
             guard machine.interest.wantsKeys else { return }
             if let listener {
                 listener.audience.note(keyspace.changes, in: database)
