@@ -56,8 +56,8 @@ INSTRUCTIONS = {
     "follower GET": 2810,
     "unpipelined follower GET": 25600,
 }
-# The last release has no change capture. Its limit is the write plus an XADD.
-LIMITS = INSTRUCTIONS | {"captured SET": INSTRUCTIONS["SET"] + INSTRUCTIONS["XADD"]}
+# With the requests that the last release lacks.
+LIMITS = INSTRUCTIONS | {"captured SET": 18150}
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
 
@@ -343,7 +343,7 @@ def numbered_database(servers: Servers) -> None:
 
 @suite.test
 def captured(servers: Servers) -> None:
-    """a captured SET takes no more instructions than a SET and an XADD"""
+    """a SET that is captured with its value takes no more instructions than it did"""
     with RawClient("127.0.0.1", servers.counted.cluster_port, TIMEOUT) as client:
         tag = tag_of_keys(client, are_led_here=True)
         stream = f"{{{tag}}}events"
