@@ -326,6 +326,8 @@ enum PipelineRuns {
         var (number, count, itemByteCount) = (first.number, 0, 0)
         var longReplyStart: Int?
         var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
+        let database = first.location.database
+        let numbered = database.number.map { machine.numberedDatabases[$0] }
         services.executor.calls.begin()
         while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
             note.path == .read, case let item = note.item, item.number == number,
@@ -334,8 +336,7 @@ enum PipelineRuns {
             if item.head != head {
                 guard item.channel == first.channel, item.version == first.version,
                     item.touchesKeys == first.touchesKeys, !item.isSubrequest,
-                    item.location.database == first.location.database
-                        || !services.cluster.hasHadRules
+                    item.location.database == database
                 else { break }
                 head = item.head
             }
@@ -345,7 +346,9 @@ enum PipelineRuns {
             let request = ahead.request(parsed, in: frame.extracting(item.bytes))
             encoder.beginReply(to: item, in: &services.connections.writer.buffer)
             services.connections.writer.begin(version: first.version)
-            guard reader.run(request, command, at: item.location, on: machine, &services)
+            guard
+                reader.run(
+                    request, command, at: item.location, on: machine, numbered: numbered, &services)
             else { break }
             let start = services.connections.writer.replyStart
             if services.connections.writer.replyByteCount > services.settings.partByteCount {
