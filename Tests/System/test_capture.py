@@ -254,4 +254,4 @@ def test_spread_rules_and_capture_never_overlap_silently(nodes, client):
         assert raw.run("SPREAD.SET", f"{version + 1} 0>0 =cache: +k:") == b"+OK\r\n"
     wait_until(lambda: client.xlen("events") == 2, 30, "the rule has ended")
     assert names(client) == [("set", "k:a"), ("capture-ended", "k:")]
-    assert settings(client)["capture"] is None
+    assert "capture" not in settings(client)

@@ -124,8 +124,11 @@ extension StreamCommands {
             }
         }
         let retention = keyspace[stream].retention
-        let hasOptions = context.level >= ApplyLevel.streamOptions
-        reply.map(group == nil ? (hasOptions ? 6 : 5) : (hasOptions ? 19 : 14))
+        // A stream that uses none of the newer options keeps the reply of earlier releases.
+        let rule = keyspace[stream].capture
+        let showsOrder =
+            group.map { rule != nil || keyspace[stream][group: $0].hasOrderToShow } ?? false
+        reply.map((group == nil ? 5 : 14) + (rule == nil ? 0 : 1) + (showsOrder ? 4 : 0))
         reply.pair("maxlen", Int(retention.mostEntries))
         reply.pair("maxage", Int(retention.longestAge))
         reply.bulk("keep")
@@ -134,9 +137,8 @@ extension StreamCommands {
         let dead = try deadLetters(of: request[1], in: keyspace, &context)
         reply.pair("dead", dead.map { keyspace[$0].count } ?? 0)
         if let group { reply.queue(keyspace[stream][group: group]) }
-        guard hasOptions else { return }
-        reply.capture(keyspace[stream].capture)
-        if let group { reply.order(of: keyspace[stream][group: group]) }
+        if let rule { reply.capture(rule) }
+        if let group, showsOrder { reply.order(of: keyspace[stream][group: group]) }
     }
 
     static let streamRedrive: WriteBody = {
@@ -231,10 +233,15 @@ extension Stream {
     }
 }
 
+extension StreamGroup {
+    fileprivate var hasOrderToShow: Bool {
+        isFair || queueSettings?.isPaused == true || queuedCount > 0 || missedCount > 0
+    }
+}
+
 extension ReplyWriter {
-    fileprivate mutating func capture(_ rule: CaptureRule?) {
+    fileprivate mutating func capture(_ rule: CaptureRule) {
         bulk("capture")
-        guard let rule else { return null() }
         map(3)
         bulk("prefix")
         bulk(rule.prefix)
