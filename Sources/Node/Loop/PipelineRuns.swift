@@ -327,7 +327,8 @@ enum PipelineRuns {
         var longReplyStart: Int?
         var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
         let database = first.location.database
-        let numbered = database.number.map { machine.numberedDatabases[$0] }
+        // Unwrapping an optional for each read would retain it each time.
+        let numbered = machine.numberedDatabases[database.number ?? 0]
         services.executor.calls.begin()
         while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
             note.path == .read, case let item = note.item, item.number == number,
@@ -347,8 +348,11 @@ enum PipelineRuns {
             encoder.beginReply(to: item, in: &services.connections.writer.buffer)
             services.connections.writer.begin(version: first.version)
             guard
-                reader.run(
-                    request, command, at: item.location, on: machine, numbered: numbered, &services)
+                database.isSharded
+                    ? reader.run(request, command, at: item.location, on: machine, &services)
+                    : reader.run(
+                        request, command, at: item.location, on: machine, numbered: numbered,
+                        &services)
             else { break }
             let start = services.connections.writer.replyStart
             if services.connections.writer.replyByteCount > services.settings.partByteCount {
