@@ -326,9 +326,6 @@ enum PipelineRuns {
         var (number, count, itemByteCount) = (first.number, 0, 0)
         var longReplyStart: Int?
         var (encoder, head) = (ForwardFrame.ReplyRunEncoder(), first.head)
-        let database = first.location.database
-        // Unwrapping an optional for each read would retain it each time.
-        let numbered = machine.numberedDatabases[database.number ?? 0]
         services.executor.calls.begin()
         while longReplyStart == nil, let (parsed, note) = ahead.peek(after: count),
             note.path == .read, case let item = note.item, item.number == number,
@@ -337,7 +334,8 @@ enum PipelineRuns {
             if item.head != head {
                 guard item.channel == first.channel, item.version == first.version,
                     item.touchesKeys == first.touchesKeys, !item.isSubrequest,
-                    item.location.database == database
+                    item.location.database == first.location.database
+                        || !services.cluster.hasHadRules
                 else { break }
                 head = item.head
             }
@@ -347,12 +345,7 @@ enum PipelineRuns {
             let request = ahead.request(parsed, in: frame.extracting(item.bytes))
             encoder.beginReply(to: item, in: &services.connections.writer.buffer)
             services.connections.writer.begin(version: first.version)
-            guard
-                database.isSharded
-                    ? reader.run(request, command, at: item.location, on: machine, &services)
-                    : reader.run(
-                        request, command, at: item.location, on: machine, numbered: numbered,
-                        &services)
+            guard reader.run(request, command, at: item.location, on: machine, &services)
             else { break }
             let start = services.connections.writer.replyStart
             if services.connections.writer.replyByteCount > services.settings.partByteCount {

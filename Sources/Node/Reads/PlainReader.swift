@@ -74,13 +74,12 @@ struct PlainReader: ~Copyable {
     @inline(always)
     mutating func run(
         _ request: borrowing Request, _ command: Command, at location: KeyLocation,
-        on machine: StateMachine, numbered: NumberedDatabase? = nil, _ services: inout LoopServices
+        on machine: StateMachine, _ services: inout LoopServices
     ) -> Bool {
         if !command.isBrief { services.executor.beginCall(command.row) }
         context.uses.count = 0
         let isFinal = services.executor.read(
-            plain: command.row, command.body, request, at: location, on: machine,
-            numbered: numbered, &context,
+            plain: command.row, command.body, request, at: location, on: machine, &context,
             into: &services.connections.writer)
         if isFinal {
             services.countLookups(context)

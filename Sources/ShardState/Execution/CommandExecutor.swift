@@ -166,7 +166,7 @@ package struct CommandExecutor: ~Copyable {
         workInTurn += context.report.work
     }
 
-    /// A context for several calls of ``read(plain:_:_:at:on:numbered:_:into:)``. The caller sets its times and index.
+    /// A context for several calls of ``read(plain:_:_:at:on:_:into:)``. The caller sets its times and index.
     @inline(__always)
     package func plainReadContext() -> ExecutionContext {
         var context = ExecutionContext(now: 0, fault: fault)
@@ -176,14 +176,11 @@ package struct CommandExecutor: ~Copyable {
 
     /// Runs a ``DispatchTable/Row/isPlainRead``.
     ///
-    /// A caller that keeps the location's `numbered` database across reads saves a retain for each.
-    ///
     /// - Returns: Whether the reply is final. If not, nothing is counted, and the context must not be used again.
     @inline(always)
     package mutating func read(
         plain row: Int, _ body: ReadBody, _ request: borrowing Request, at location: KeyLocation,
-        on machine: StateMachine, numbered: NumberedDatabase?, _ context: inout ExecutionContext,
-        into reply: inout ReplyWriter
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         var seeds = readSeeds
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
@@ -193,11 +190,7 @@ package struct CommandExecutor: ~Copyable {
         }
         do throws(CommandError) {
             try context.willWork(request.count &* workOfWord)
-            if let numbered {
-                try body(numbered.keyspace, request, &context, &reply)
-            } else {
-                try machine.read(body, request, &context, &reply)
-            }
+            try machine.read(body, request, &context, &reply)
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
             // A follower leaves a sharded stream to general routing.
