@@ -10,6 +10,7 @@ final class IncomingLink {
     /// Names it on its loop.
     let number: Int
     private unowned let shell: LoopShell
+    private let backreference = Backreference<IncomingLink>()
     private let connection: TCPConnection
     private let remote: String
     private let openedAt: Instant
@@ -40,10 +41,14 @@ final class IncomingLink {
         openedAt = now
         self.handshake = handshake
         connection.onReceive = { [unowned self] _, bytes in received(bytes) }
-        connection.onEnd = { [weak self] _, error in self?.ended(error?.reason) }
+        backreference.point(to: self)
+        connection.onEnd = { [backreference] _, error in backreference.target?.ended(error?.reason)
+        }
         connection.limitUnacknowledged(milliseconds: LinkLimits.unacknowledgedMilliseconds)
         connection.resume()
     }
+
+    deinit { backreference.clear() }
 
     func tick(now: Instant) {
         guard agreement == nil else { return }

@@ -16,6 +16,7 @@ final class OutgoingLink {
         case closed
     }
 
+    private let backreference = Backreference<OutgoingLink>()
     /// Its name may become known later.
     var peer: PeerLink
     let kind: LinkKind
@@ -45,7 +46,10 @@ final class OutgoingLink {
         self.shell = shell
         self.peer = peer
         self.kind = kind
+        backreference.point(to: self)
     }
+
+    deinit { backreference.clear() }
 
     var isUp: Bool {
         if case .up = state { return true }
@@ -139,13 +143,15 @@ final class OutgoingLink {
             return
         }
         state = .resolving(since: now)
-        shell.loop.resolve(peer.address) { [weak self] result in
-            guard let self, case .resolving(let since) = state, since == now else { return }
+        shell.loop.resolve(peer.address) { [backreference] result in
+            guard let link = backreference.target, case .resolving(let since) = link.state,
+                since == now
+            else { return }
             switch result {
             case .success(let addresses):
-                connect(
-                    to: addresses[attemptCount % addresses.count], now: SystemClock.now().boot)
-            case .failure(let error): fail("\(error)", now: SystemClock.now().boot)
+                link.connect(
+                    to: addresses[link.attemptCount % addresses.count], now: SystemClock.now().boot)
+            case .failure(let error): link.fail("\(error)", now: SystemClock.now().boot)
             }
         }
     }
@@ -154,15 +160,15 @@ final class OutgoingLink {
         do throws(SystemError) {
             let connection = try TCPConnection(loop: shell.loop)
             state = .connecting(connection, since: now)
-            connection.onEnd = { [weak self] connection, error in
-                self?.didEnd(connection, error)
+            connection.onEnd = { [backreference] connection, error in
+                backreference.target?.didEnd(connection, error)
             }
-            connection.onReceive = { [weak self] connection, bytes in
-                self?.received(bytes, on: connection)
+            connection.onReceive = { [backreference] connection, bytes in
+                backreference.target?.received(bytes, on: connection)
             }
-            connection.onWritable = { [weak self] _ in self?.flush() }
-            try connection.connect(to: address) { [weak self] error in
-                self?.didConnect(connection, error)
+            connection.onWritable = { [backreference] _ in backreference.target?.flush() }
+            try connection.connect(to: address) { [backreference] error in
+                backreference.target?.didConnect(connection, error)
             }
         } catch {
             fail("\(error)", now: now)
