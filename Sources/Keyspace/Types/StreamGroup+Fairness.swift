@@ -150,10 +150,12 @@ extension Stream {
     }
 
     /// Removes a deleted entry from the fair queues' backlogs.
+    ///
+    /// A queue that is no longer fair drops it when it is read. A stream that was loaded from a snapshot may not watch its entries then.
     @inline(never)
     mutating func dequeueDeleted(_ id: StreamID) {
         for group in 0..<groupCount
-        where self[group: group].fairBacklogCount > 0
+        where self[group: group].isFair
             && self[group: group].stored(id)?.entry.isNew == true
         {
             changeBacklog(of: group) { group, _, _ in group.remove(id) }
