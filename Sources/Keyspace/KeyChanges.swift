@@ -19,7 +19,8 @@ package struct KeyChanges: Sendable {
         case keyEnded
         case keyEvicted
         case fieldEnded
-        /// Its last field or holder has ended.
+        case memberEnded
+        /// Its last field, member or holder has ended.
         case nothingLeft
         case entryEntered
     }

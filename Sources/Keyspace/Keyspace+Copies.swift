@@ -52,7 +52,10 @@ extension Keyspace {
     package func copiedByteCount(at place: borrowing Place) -> Int {
         let entry = presentEntry(place)
         let size = entry.size
-        return size.byteCount + size.elementCount * entry.type.copiedElementByteCount
+        // Members' deadlines are kept in two trees, like a sorted set.
+        let type = entry.hasMemberDeadlines ? .sortedSet : entry.type
+        return size.byteCount + size.elementCount * type.copiedElementByteCount
+            + entry.memberDeadlineByteCount
     }
 
     /// Copies the value of a key that is present, with its deadline, to another key.

@@ -43,7 +43,7 @@ extension Keyspace {
         if entry.type == .stream { return transferOverhead + entry.stream.transferredByteCount }
         let size = entry.size
         return transferOverhead + size.byteCount + size.elementCount
-            * (entry.type == .list ? 7 : 16)
+            * (entry.type == .list ? 7 : 16) + entry.memberDeadlineByteCount
     }
 
     /// Encodes an entry, which must exist, without its key and version. A snapshot in progress is not affected.
@@ -80,7 +80,7 @@ extension Keyspace {
     ///   - bytes: From ``encodeForTransfer(at:)``.
     ///   - key: The key.
     ///   - shift: Milliseconds to add to the deadline and to the value's own times, except a stream's IDs and schedule.
-    ///   - now: A key, field, holder or lease that had ended at its source ends no later than this. It is stored nevertheless.
+    ///   - now: A key, field, member, holder or lease that had ended at its source ends no later than this. It is stored nevertheless.
     /// - Throws: What is wrong with the bytes; nothing has changed then.
     package mutating func receiveTransfer(
         _ bytes: [UInt8], as key: Span<UInt8>, shift: Int64, now: Int64
@@ -142,6 +142,10 @@ extension Keyspace {
         } else {
             entry = try decodeRecord(of: type, bytes, from: reader.offset, as: key)
             if type == .hash { convertFieldDeadlines(of: entry, by: clock) }
+            if entry.hasMemberDeadlines, shift != 0 || clock.sourceTime > now {
+                entry.collection.deadlines = Box(
+                    entry.collection.deadlines.value.copy(converting: clock.convert))
+            }
             if type == .stream, shift != 0, entry.stream.groupCount > 0 {
                 for number in 0..<entry.stream.groupCount {
                     shiftTimes(of: &entry.stream[group: number])

@@ -213,7 +213,7 @@ package struct Keyspace: ~Copyable {
     package var postponedCount: Int { expiries.postponedCount }
     /// How many keys, fields and holders of locks ``expireStep(now:limit:isMemoryFull:)`` has removed. No part of the state either.
     package private(set) var expiredCount = 0
-    /// How many of those were hash fields.
+    /// How many of those were hash fields or set members.
     package private(set) var expiredFieldCount = 0
 
     /// Does what is due at `now`, the earliest first: removes keys, fields and holders of locks whose deadline isn't later, and lets
@@ -243,8 +243,8 @@ package struct Keyspace: ~Copyable {
                 switch takeEarliestElement(of: entry, now: now, isMemoryFull: isMemoryFull) {
                 case .removed(let isLastElement):
                     isLast = isLastElement
-                    if entry.type == .hash {
-                        note(.fieldEnded, dueOf: entry)
+                    if entry.type == .hash || entry.type == .set {
+                        note(entry.type == .hash ? .fieldEnded : .memberEnded, dueOf: entry)
                         expiredFieldCount += 1
                     }
                     if isLast { note(.nothingLeft, dueOf: entry) }

@@ -15,7 +15,7 @@ package struct Place: ~Copyable {
     package internal(set) var type: ValueType?
     /// When the key ends, in milliseconds since the epoch; ``Keyspace/noDeadline`` when it doesn't.
     package internal(set) var deadline: Int64
-    /// ``deadline``, or when the last field of a hash ends, if that is earlier.
+    /// ``deadline``, or when the last field of a hash or member of a set ends, if that is earlier.
     package internal(set) var end: Int64
 
     package var isPresent: Bool { type != nil }

@@ -5,8 +5,8 @@ package struct RecordHash {
     package let value: UInt64
     package let deadline: Int64
 
-    /// Hashes the records in `range`. Returns `nil` if they are malformed or must be decoded: those of streams, field deadlines,
-    /// cache marks and strings in several parts.
+    /// Hashes the records in `range`. Returns `nil` if they are malformed or must be decoded: those of streams, field and member
+    /// deadlines, cache marks and strings in several parts.
     package init?(_ bytes: [UInt8], in range: Range<Int>) {
         var reader = ByteReader(bytes, in: range)
         guard let read = try? Self.read(&reader, bytes.span), reader.isAtEnd else { return nil }
@@ -40,6 +40,7 @@ package struct RecordHash {
             case .collection, .elements:
                 var elements = try StreamElementReader(&reader)
                 while let (order, range) = try elements.next(&reader) {
+                    guard order.low != MemberDeadlines.rowMark else { return nil }
                     hash = Entry.hash(of: bytes.extracting(range), secret: mixed(hash ^ order.high))
                 }
             case .valueEnd: break

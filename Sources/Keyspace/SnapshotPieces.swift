@@ -32,6 +32,8 @@ package struct SnapshotPieces: Sendable {
     private let ttlExtension: TTLExtension?
     /// The extended deadlines of the current record, with their offsets.
     private var deadlines: [(offset: Int, time: Int64)] = []
+    /// Whether the next part of bytes begins with a member's deadline.
+    private var expectsDeadline = false
 
     package init(extending ttlExtension: TTLExtension? = nil) { self.ttlExtension = ttlExtension }
 
@@ -69,13 +71,14 @@ package struct SnapshotPieces: Sendable {
                     LargeValue(key: key, type: type, head: copy(bytes[start..<reader.offset])))
                 return nil
             }
-            try skipValue(of: record, &reader)
+            try skipValue(of: record, type, &reader, bytes)
             return Piece(
                 key: key, type: type, records: copy(bytes[start..<reader.offset]), isFirst: true,
                 isLast: true)
         case .bytes, .fields, .timedFields, .begunField, .timedBegunField, .elements,
             .begunElement, .valueEnd:
-            try skipValue(of: record, &reader)
+            let type = firstLarge < large.count ? large[firstLarge].type : nil
+            try skipValue(of: record, type, &reader, bytes)
             return try part(bytes[start..<reader.offset], isLast: record == .valueEnd)
         case .end:
             let count = try reader.read(UInt64.self, "count of keys")
@@ -146,10 +149,14 @@ package struct SnapshotPieces: Sendable {
 
     /// Skips what a record has besides its kind and its key.
     private mutating func skipValue(
-        of record: SnapshotRecord, _ reader: inout ByteReader
+        of record: SnapshotRecord, _ type: ValueType?, _ reader: inout ByteReader, _ bytes: [UInt8]
     ) throws(DecodingFailure) {
         switch record {
-        case .string, .bytes: _ = try skipCounted(&reader, "value")
+        case .string, .bytes:
+            let part = try skipCounted(&reader, "value")
+            if record == .bytes, exchange(&expectsDeadline, with: false) {
+                try readDeadline(ofRow: part, bytes)
+            }
         case .hash, .fields: try skipFields(areTimed: false, &reader)
         case .timedHash, .timedFields: try skipFields(areTimed: true, &reader)
         case .begunField: _ = try skipCounted(&reader, "field")
@@ -158,11 +165,12 @@ package struct SnapshotPieces: Sendable {
             _ = try skipCounted(&reader, "field")
         case .stream:
             _ = try skipCounted(&reader, "head of a stream")
-            try skipElements(&reader)
-        case .elements, .collection: try skipElements(&reader)
+            try skipElements(of: type, &reader, bytes)
+        case .elements, .collection: try skipElements(of: type, &reader, bytes)
         case .begunElement:
             _ = try ShortNumber.read(&reader, "key of an element")
-            _ = try ShortNumber.read(&reader, "key of an element")
+            let low = try ShortNumber.read(&reader, "key of an element")
+            expectsDeadline = type == .set && low == MemberDeadlines.rowMark
         case .largeValue, .valueEnd, .end: break
         }
     }
@@ -177,9 +185,22 @@ package struct SnapshotPieces: Sendable {
         }
     }
 
-    private func skipElements(_ reader: inout ByteReader) throws(DecodingFailure) {
+    private mutating func skipElements(
+        of type: ValueType?, _ reader: inout ByteReader, _ bytes: [UInt8]
+    ) throws(DecodingFailure) {
         var elements = try StreamElementReader(&reader)
-        while try elements.next(&reader) != nil {}
+        while let (key, element) = try elements.next(&reader) {
+            if type == .set, key.low == MemberDeadlines.rowMark {
+                try readDeadline(ofRow: element, bytes)
+            }
+        }
+    }
+
+    private mutating func readDeadline(ofRow row: Range<Int>, _ bytes: [UInt8])
+        throws(DecodingFailure)
+    {
+        var reader = ByteReader(bytes, in: row)
+        try readDeadline(&reader, "deadline of a member")
     }
 
     private func skipCounted(

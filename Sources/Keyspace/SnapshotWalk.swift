@@ -21,7 +21,7 @@ struct SnapshotWalk {
         var field: Entry?
         /// Of a stream, what lies in no tree, until it is written.
         var head: [UInt8] = []
-        /// Of a stream, the trees that there are to write, and the one in hand.
+        /// Of a stream or a collection, the trees that there are to write, and the one in hand.
         var trees = 0..<0
         /// Bytes of the string, the field's value, the stream's head or its element that are written.
         var offset = 0

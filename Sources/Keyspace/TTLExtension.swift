@@ -1,4 +1,4 @@
-/// Moves a snapshot's deadlines, so that keys and hash fields have the TTLs at a later time that they had at the snapshot's.
+/// Moves a snapshot's deadlines, so that keys, hash fields and set members have the TTLs at a later time that they had at the snapshot's.
 package struct TTLExtension: Sendable {
     /// Deadlines after the year 3000 stay, so that none leaves its valid range.
     private static let horizon: Int64 = 1 << 45

@@ -105,6 +105,8 @@ package enum ApplyLevel {
     package static let batchCommands: UInt16 = 15
     /// `CAPTURE`, `FAIR` and `PAUSE` of `STREAM.SET`. From here on, the names and the order of keyspace events belong to the level.
     package static let streamOptions: UInt16 = 15
+    /// Set members have deadlines, in the log, in snapshots and in the payloads of `RESTORE`.
+    package static let memberDeadlines: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 15
 }

@@ -158,6 +158,8 @@ struct ExportCommand: ParsableCommand {
         case .onceReply: "ONCE replies are omitted"
         case .fieldTTLs:
             "hash field TTLs are dropped, so the fields never expire (every other --format keeps them)"
+        case .memberTTLs:
+            "set member TTLs are dropped, so the members never expire (--format redis-8.12 keeps them)"
         case .staleTime: "cached values lose their stale time, and stay until the STALE period ends"
         case .scheduledEntries: "delayed and recurring stream entries are omitted"
         case .retention: "the retention settings of STREAM.SET are dropped"

@@ -22,6 +22,13 @@ import Testing
             ]
         ),
         (
+            ["SADD k a b 1", "SPEXPIRE k 9000 MEMBERS 2 a 1"],
+            [
+                "STTL k MEMBERS 2 a 1", "SEXPIRETIME k MEMBERS 2 a b", "SMEMBERS k", "DUMP k",
+                "SUNIONSTORE j k", "SRANDMEMBER k 2", "SPEXPIRE k 5 GT MEMBERS 2 a b", "SPOP k",
+            ]
+        ),
+        (
             ["LOCK.ACQUIRE k one PX 5000 LIMIT 3", "LOCK.ACQUIRE k two PX 9000 LIMIT 3"],
             [
                 "LOCK.INFO k", "LOCK.ACQUIRE k two PX 9000 LIMIT 3",
@@ -82,6 +89,7 @@ import Testing
             var records = whole
             for _ in 0...generator.below(2) { Self.damage(&records, &generator) }
             var runner = CommandRunner(isWhole: true)
+            if made[0].hasPrefix("SADD") { runner.level = ApplyLevel.memberDeadlines }
             let words = ["BACKUP.WRITE", "sharded", "k", "0"].map { [UInt8]($0.utf8) }
             let reply = runner.run(words: words + [records, [UInt8]("LAST".utf8)])
             guard reply == "+OK\r\n" else { continue }

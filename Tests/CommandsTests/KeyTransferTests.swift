@@ -10,6 +10,7 @@ import Testing
     private static let timed = [
         ["SET k v PX 5000"],
         ["HSET k a 1 b 2", "HPEXPIRE k 3000 FIELDS 1 a", "HPEXPIRE k 5000 FIELDS 1 b"],
+        ["SADDEX k PX 3000 MEMBERS 1 a", "SADDEX k PX 5000 MEMBERS 2 b 1"],
         ["RPUSH k a b", "PEXPIRE k 5000"],
         ["LOCK.ACQUIRE k one PX 5000 LIMIT 3", "LOCK.ACQUIRE k two PX 9000 LIMIT 3"],
         ["RATE.LIMIT k 5 1000"],

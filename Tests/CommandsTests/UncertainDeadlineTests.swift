@@ -79,7 +79,7 @@ import Testing
     // MARK: Fields
 
     /// A hash whose fields `a` and `b` end at 1000 and 2000 and whose `c` stays, and one of which
-    /// nothing stays.
+    /// nothing stays; and the set `s`, with members like the first.
     private func hashes() -> Keyspace {
         var keyspace = Keyspace(hashSecret: 1)
         for (key, names) in [("h", ["a", "b", "c"]), ("e", ["a", "b"])] {
@@ -92,6 +92,13 @@ import Testing
                     name.span, to: name.span, deadline: deadline ?? Keyspace.noDeadline,
                     of: key.span, at: &place)
             }
+        }
+        let key = [UInt8]("s".utf8)
+        var place = keyspace.locate(key.span, now: 0)
+        for (name, deadline) in [("a", 1000), ("b", 2000), ("c", Keyspace.noDeadline)] {
+            let name = [UInt8](name.utf8)
+            keyspace.add(name.span, toSet: key.span, at: &place)
+            keyspace.setMemberDeadline(deadline, of: name.span, at: &place)
         }
         return keyspace
     }
@@ -117,6 +124,12 @@ import Testing
             ("HSETEX h FNX FIELDS 1 b 1", [2000]), ("HSETEX h FXX FIELDS 1 x 1", []),
             ("HPEXPIREAT h 5000 NX FIELDS 1 b", [2000]), ("HPEXPIREAT h 500 GT FIELDS 1 b", [2000]),
             ("HPEXPIRE h 500 XX FIELDS 1 c", []), ("HDEL h x", []), ("HGETDEL h FIELDS 1 x", []),
+            ("SISMEMBER s b", [2000]), ("SISMEMBER s c", []), ("SMISMEMBER s c a", [1000, 2000]),
+            ("STTL s MEMBERS 1 b", [2000]), ("SADDEX s MNX MEMBERS 1 b", [2000]),
+            ("SCARD s", [1000, 2000]), ("SMEMBERS s", [1000, 2000]), ("SSCAN s 0", [1000, 2000]),
+            ("SRANDMEMBER s", [1000, 2000]), ("SUNION x s", [1000, 2000]),
+            ("ZDIFF 1 s", [1000, 2000]), ("SORT_RO s ALPHA", [1000, 2000]),
+            ("DUMP s", [1000, 2000]),
         ] as [(String, [Int64])])
     func fields(line: String, uncertain: [Int64]) throws {
         let keyspace = hashes()

@@ -30,7 +30,7 @@ struct UndoWorkload {
             case .strings: ["SETRANGE {t}0 40000 x", "SETRANGE {t}1 20000 x"]
             case .hashes: ["HSET {t}0" + many("%f %v %u %v")]
             case .lists: ["RPUSH {t}0" + many("%v")]
-            case .sets: ["SADD {t}0" + many("%u")]
+            case .sets: ["SADD {t}0" + many("%u"), "SADDEX {t}0 PX 900 MEMBERS 200" + many("%u")]
             case .sortedSets: ["ZADD {t}0" + many("%t %u")]
             case .streams, .queues, .producers:
                 Array(repeating: "XADD {t}0 * user %c n %v", count: 150) + [
@@ -134,6 +134,9 @@ struct UndoWorkload {
             """
             SADD %k %f %f %u, SADD %k %t %d %d, SREM %k %f %d, SPOP %k, SPOP %k %t, SMOVE %k %k %f
             SUNIONSTORE {t}2 %k %k, SINTERSTORE {t}1 %k {t}1, SDIFFSTORE {t}2 {t}1 %k
+            SADDEX %k PX %t MEMBERS 3 %f %d %u, SADDEX %k MEMBERS 1 %f, SPERSIST %k MEMBERS 2 %f %d
+            SEXPIRE %k 1 MEMBERS 1 %f, SPEXPIRE %k %t MEMBERS 2 %f %d, SEXPIREAT %k %s MEMBERS 1 %d
+            SPEXPIREAT %k %ms MEMBERS 2 %f %d
             """),
         .sortedSets: list(
             """

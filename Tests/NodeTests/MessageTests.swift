@@ -260,6 +260,13 @@ import Topology
                 "hset hexpire hpersist"
             ),
             (["HSET k f v", "HGETEX k PXAT 1 FIELDS 1 f"], "hset hdel del"),
+            (["SADDEX k PX 100 MEMBERS 2 a b"], "sadd sexpire sexpired del"),
+            (
+                ["SADD k a", "SEXPIRE k 9 MEMBERS 1 a", "SPERSIST k MEMBERS 1 a"],
+                "sadd sexpire spersist"
+            ),
+            (["SADDEX k EX 9 MEMBERS 1 a", "SADDEX k MEMBERS 1 a"], "sadd sexpire spersist"),
+            (["SADD k a", "SEXPIRE k 0 MEMBERS 1 a"], "sadd srem del"),
             (["XADD k DELAY 100 * f v"], "xadd"),
             (["LOCK.ACQUIRE k me PX 100"], "lock.acquire expired"),
             (["INCREX k PX 100"], "incrby expire expired"), (["CACHE.FETCH k 100"], ""),

@@ -218,6 +218,7 @@ extension KeyEventRule {
         case .popOfSeveral: [.list, .sortedSet]
         case .addScores: [.sortedSet, .new]
         case .fieldDeadlines, .setFields: [.hash, .new]
+        case .memberDeadlines, .addMembers: [.set, .new]
         case .addEntry, .removeEntries, .destroyGroup: [.stream, .new]
         }
     }
@@ -245,7 +246,8 @@ extension KeyEvents.Event {
                     ? .noValue : .presentValue
         }
         let isOfFieldTTL = eventClass == .hash && (name == "hexpire" || name == "hpersist")
-        return eventClass == .new || isOfFieldTTL ? .noValue : .presentValue
+        let isOfMemberTTL = eventClass == .set && (name == "sexpire" || name == "spersist")
+        return eventClass == .new || isOfFieldTTL || isOfMemberTTL ? .noValue : .presentValue
     }
 }
 

@@ -7,7 +7,7 @@ enum CollectionCommands {
 
     static func count(of type: ValueType) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
-            let place = try context.locate(request[1], of: type, in: keyspace)
+            let place = try context.locateElements(request[1], of: type, in: keyspace)
             reply.integer(keyspace.elements(at: place).count)
         }
     }
@@ -15,7 +15,7 @@ enum CollectionCommands {
     /// `SREM` and `ZREM`.
     static func removeMembers(of type: ValueType) -> WriteBody {
         { keyspace, request, context, reply throws(CommandError) in
-            var place = try context.locate(request[1], of: type, in: keyspace)
+            var place = try context.locateElements(request[1], of: type, in: keyspace)
             try context.willPass(request.count - 2, of: type)
             var count = 0
             for index in 2..<request.count where keyspace.removeMember(request[index], at: &place) {
@@ -38,7 +38,7 @@ enum CollectionCommands {
     static func scan(_ type: ValueType) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
             guard let cursor = ScanRequest.cursorNumber(request[2]) else { throw .invalidCursor }
-            let place = try context.locate(request[1], of: type, in: keyspace)
+            let place = try context.locateElements(request[1], of: type, in: keyspace)
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
@@ -76,20 +76,21 @@ enum CollectionCommands {
                 }
                 guard count.magnitude <= Int.max / 2 else { throw .outOfRange }
             }
-            let place = try context.locate(request[1], of: type, in: keyspace)
+            let place = try context.locateElements(request[1], of: type, in: keyspace)
             guard place.isPresent else { return request.count > 2 ? reply.array(0) : reply.null() }
             guard count > -context.drawLimit else { throw .outOfRange }
             let elements = keyspace.elements(at: place)
             let total = elements.count
             try context.willPass(count < 0 ? -count : min(count, total), of: .set)
             var generator = SeededGenerator(seed: context.seed)
-            let distinct = count < 0 ? [] : generator.distinct(count, below: total)
+            let draw = try MemberDraw(abs(count), from: elements, &context)
+            let distinct = count < 0 ? [] : draw.distinct(count, from: elements, &generator)
             let drawnCount = count < 0 ? -count : distinct.count
             let layout = ScoreLayout(withScores: withScores, reply.version)
             if request.count > 2 { reply.array(drawnCount, layout) }
             let byteLimit = try context.willReply(&reply)
             for index in 0..<drawnCount {
-                let position = count < 0 ? generator.below(total) : distinct[index]
+                let position = count < 0 ? draw.next(from: elements, &generator) : distinct[index]
                 reply.each(of: elements, at: position..<position + 1, layout)
                 if reply.isTooLong, !context.hasElementLimits { break }
             }
@@ -101,24 +102,4 @@ enum CollectionCommands {
 extension ExecutionContext {
     /// The bound for draws with repetition. With 2²⁷ strings a reply reaches its limit of 1 GiB.
     var drawLimit: Int { hasElementLimits ? 1 << 20 : 1 << 27 }
-}
-
-extension SeededGenerator {
-    /// So many different numbers below `bound`, or all of them, in their order; each is as likely as the others.
-    mutating func distinct(_ count: Int, below bound: Int) -> [Int] {
-        var drawn: [Int] = []
-        guard count < bound / 8 else {
-            // Knuth, The Art of Computer Programming, 3.4.2, algorithm S.
-            for number in 0..<bound where below(bound - number) < count - drawn.count {
-                drawn.append(number)
-            }
-            return drawn
-        }
-        while drawn.count < count {
-            let all = drawn + (drawn.count..<count).map { _ in below(bound) }
-            drawn.removeAll(keepingCapacity: true)
-            for number in all.sorted() where number != drawn.last { drawn.append(number) }
-        }
-        return drawn
-    }
 }

@@ -34,6 +34,8 @@ struct Combination {
     private var aggregate = Aggregate.sum
     private var withScores = false
     private var limit = Int.max
+    /// Whether the result is stored with the deadlines of its members, which then take the place of scores.
+    private var keepsDeadlines = false
 
     // MARK: Commands
 
@@ -64,12 +66,21 @@ struct Combination {
                     try context.willMake(min(combination.byteCount, ExecutionContext.madeByteLimit))
                 }
                 var members = try combination.members(request, keyspace, &context)
+                if combination.keepsDeadlines { try context.willChangeDeadlines(members.count) }
                 if !context.hasElementLimits {
+                    // A member with a deadline is stored three times.
                     try context.willMake(
-                        context.weight(of: members.count, byteCount: members.byteCount, as: type))
+                        context.weight(of: members.count, byteCount: members.byteCount, as: type)
+                            * (combination.keepsDeadlines ? 3 : 1))
                 }
                 var place = context.locate(request[1], in: keyspace)
                 keyspace.store(&members, as: type, of: request[1], at: &place)
+                if combination.keepsDeadlines {
+                    members.forEach { member, score in
+                        guard let deadline = Int64(exactly: score) else { return }
+                        keyspace.setMemberDeadline(deadline, of: member, at: &place)
+                    }
+                }
                 reply.integer(members.count)
             },
             weigh: { keyspace, request, context in
@@ -94,12 +105,18 @@ struct Combination {
             guard !place.isPresent || place.type == .set || place.type == type else {
                 throw .wrongType
             }
+            context.noteUncertainMembers(at: place, in: keyspace)
             let elements = keyspace.elements(at: place)
+            let deadlineByteCount = elements.deadlineByteCount
+            if deadlineByteCount > 0, type == .set, use == .store { keepsDeadlines = true }
             sources.append(
                 Source(
                     index: index, count: elements.count,
-                    byteCount: elements.weight(of: elements.count, as: type, context)))
+                    byteCount: elements.weight(of: elements.count, as: type, context)
+                        + deadlineByteCount))
         }
+        // A member stays in the result for as long as the same command would find it.
+        if keepsDeadlines { aggregate = operation == .union ? .max : .min }
         if type == .sortedSet { try parseOptions(request, from: keys.upperBound, use) }
         // Scores are added in this order too, which decides how they are rounded.
         if operation != .difference { sources.sort { $0.count < $1.count } }
@@ -234,8 +251,10 @@ struct Combination {
         }
         for source in sources where members.count < limit {
             let place = keyspace.locate(request[source.index], slot: context.slot, now: context.now)
+            let elements = keyspace.elements(at: place)
             members.unite(
-                with: place, in: keyspace, weigh: { weighted($0, source).orZero }, combine: combine)
+                with: place, in: keyspace, weigh: { weighted($0, $1, source, elements).orZero },
+                combine: combine)
         }
         if !context.hasElementLimits { try context.willPass(members.count, of: type) }
         return members
@@ -249,7 +268,8 @@ struct Combination {
         let (slot, now, work) = (context.slot, context.now, context.report.work)
         let first = keyspace.locate(request[sources[0].index], slot: slot, now: now)
         let others = sources.dropFirst().filter { $0.count > 0 }
-        var rest = 0..<sources[0].count
+        let firstElements = keyspace.elements(at: first)
+        var rest = firstElements.positions
         // Each member counts once, and again for each look-up after its first. Long ones count for several.
         var passedCount = 0
         if !context.hasElementLimits, !rest.isEmpty {
@@ -260,8 +280,8 @@ struct Combination {
             let (start, part) = (members.count, rest.prefix(512))
             rest = rest.dropFirst(part.count)
             passedCount += part.count
-            members.append(part, of: keyspace.elements(at: first)) {
-                weighted($0, sources[0]).orZero
+            members.append(part, of: firstElements) {
+                weighted($0, $1, sources[0], firstElements).orZero
             }
             for step in 0..<max(1, others.count) {
                 if step > 0 { passedCount += members.count - start }
@@ -274,14 +294,19 @@ struct Combination {
                     passedCount += member.count / 1024
                     let other = elements.score(of: member)
                     if operation == .difference { return other == nil ? score : nil }
-                    return other.map { combine(score, weighted($0, others[step])) }
+                    guard let other else { return nil }
+                    return combine(score, weighted(member, other, others[step], elements))
                 }
             }
         }
     }
 
-    private func weighted(_ score: Double, _ source: Source) -> Double {
-        aggregate == .count ? source.weight : score * source.weight
+    private func weighted(
+        _ member: Span<UInt8>, _ score: Double, _ source: Source, _ elements: Elements
+    ) -> Double {
+        // `noDeadline` is rounded up beyond the range of `Int64`.
+        if keepsDeadlines { return Double(elements.storedDeadline(of: member)) }
+        return aggregate == .count ? source.weight : score * source.weight
     }
 
     private func combine(_ score: Double, _ other: Double) -> Double {
@@ -310,7 +335,7 @@ extension Elements {
         memberCount == 0
             ? 0
             : context.weight(
-                of: memberCount, byteCount: memberCount * (byteCount / count), as: type)
+                of: memberCount, byteCount: memberCount * (byteCount / positions.count), as: type)
     }
 
     /// The same for certain members of a sorted set, which may be far larger than the others.

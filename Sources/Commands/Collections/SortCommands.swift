@@ -102,6 +102,7 @@ enum SortCommands {
         var options = try SortOptions(parsing: request, stores: stores, in: context.database)
         let place = context.locate(request[1], in: keyspace)
         guard place.type?.isCollection ?? true else { throw .wrongType }
+        context.noteUncertainMembers(at: place, in: keyspace)
         // A set has no order to keep or to reverse. Redis stores its members, and gives them to scripts, sorted by their bytes.
         if place.type == .set, !options.sorts {
             if stores || context.isInScript {

@@ -40,16 +40,21 @@ struct Sorter {
         let window = options.window(among: total)
         try willExpand(by: window.count * outputs.count * Self.valueOverheadByteCount, &context)
         try context.willPass(
-            (options.sorts ? total : 0) + window.count * outputs.count,
+            (options.sorts ? elements.positions.count : 0) + window.count * outputs.count,
             of: context.hasElementLimits ? .sortedSet : .set)
         try context.willPass(window.count, of: .set)
         var all: [Item]
         if options.sorts {
-            all = try copy(0..<total, of: elements, &context)
+            all = try copy(elements.positions, of: elements, &context)
             for index in all.indices {
                 try rank(&all[index], options, request, keyspace, &context)
             }
             sort(&all, isDescending: options.isDescending)
+        } else if elements.hasExpiredMembers {
+            // Only a set has them, and a set has no order to reverse.
+            let expiredCount = elements.positions.count - total
+            try context.willPass(window.upperBound + expiredCount, of: .set)
+            all = try copy(elements.positions, of: elements, keeping: window, &context)
         } else if options.isDescending {
             all = try copy(
                 total - window.upperBound..<total - window.lowerBound, of: elements, &context)
@@ -139,13 +144,18 @@ struct Sorter {
         return bytes.count - value.count..<bytes.count
     }
 
+    /// Copies the elements at `positions`; with `ranks`, only those of them.
     private mutating func copy(
-        _ positions: Range<Int>, of elements: Elements, _ context: inout ExecutionContext
+        _ positions: Range<Int>, of elements: Elements, keeping ranks: Range<Int> = 0..<Int.max,
+        _ context: inout ExecutionContext
     ) throws(CommandError) -> [Item] {
         var items: [Item] = []
-        items.reserveCapacity(positions.count)
+        items.reserveCapacity(min(positions.count, ranks.count))
         var failure: CommandError?
+        var rank = -1
         elements.forEach(at: positions) { element, _ in
+            rank += 1
+            guard ranks.contains(rank) else { return rank < ranks.lowerBound }
             do throws(CommandError) {
                 try willWork(on: element.count, &context)
                 let range = copy(element)

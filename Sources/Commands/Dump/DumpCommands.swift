@@ -13,8 +13,9 @@ enum DumpCommands {
             differs: """
                 Writes the Redis 7.0 format, uncompressed. The payload omits consumers' active \
                 times, `IDMP` counters, and the time at which a cached value becomes stale. \
-                Restoring a hash with field TTLs requires Redis 7.4, and a stream with `XNACK`, \
-                `XCFGSET` or `IDMP` state requires 8.8; Valkey accepts neither. Not supported: \
+                Restoring a hash with field TTLs requires Redis 7.4, a stream with `XNACK`, \
+                `XCFGSET` or `IDMP` state 8.8, and a set with member TTLs 8.12; Valkey accepts \
+                none of these. Not supported: \
                 Martlet-specific types; streams with partitions, delayed or redriven entries, or \
                 `STREAM.SET` settings; payloads over 1 GiB. As with Redis 7.0 dumps, Redis 8.8 and \
                 Valkey 9 may reject a stream with a name or value of exactly 16,378 or 2,097,146 \
@@ -29,8 +30,9 @@ enum DumpCommands {
             flags: [.write, .denyOOM], keys: "OW update", categories: [.keyspace, .dangerous],
             level: ApplyLevel.collections,
             differs: """
-                Accepts payloads from Redis up to 8.8 and Valkey up to 9.1, except arrays and \
-                module values, and always validates them fully. A value is rejected if it expands \
+                Accepts Redis 8.12's sets with member TTLs, and payloads from Redis up to 8.8 and \
+                Valkey up to 9.1, except arrays and module values. It always validates them \
+                fully. A value is rejected if it expands \
                 to more than both 128 MiB and 1024 times its payload, or to more than 576 to 1000 \
                 MiB, depending on the script memory limit. Each string or number counts 16 bytes \
                 of overhead.
@@ -66,9 +68,9 @@ enum DumpCommands {
         case .list, .set, .sortedSet:
             let elements = keyspace.elements(at: place)
             // They are only read in their order, which costs the same for all three.
-            try context.willPass(elements.count, of: .list)
-            writer.collection(
-                elements, as: type == .list ? .list : type == .set ? .set : .sortedSet)
+            try context.willPass(elements.positions.count, of: .list)
+            context.noteUncertainMembers(at: place, in: keyspace)
+            writer.collection(at: place, in: keyspace)
         case .hash:
             if keyspace.earliestFieldDeadline(at: place) <= context.present {
                 context.report.sawUncertainDeadline = true
@@ -95,6 +97,7 @@ enum DumpCommands {
         let deadline = try options.deadline(request[2], now: context.now)
         let value = try read(request[3], verifiesChecksum: true, &context)
         try context.willPass(value.effort.count, of: value.effort.type)
+        if value.hasMemberDeadlines { try context.willChangeDeadlines(value.effort.count) }
         try context.willMake(weight(of: value, payload: request[3], context))
         try value.store(as: request[1], at: &place, deadline: deadline, in: &keyspace)
         if place.isPresent {
@@ -117,7 +120,8 @@ enum DumpCommands {
         var value = RDBValue(byteLimit: sampleByteCount)
         var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
         do throws(CommandError) {
-            try value.read(RDBType(reader.byte(), version: version), from: &reader)
+            let type = try RDBType(reader.byte(), version: version, level: context.level)
+            try value.read(type, from: &reader)
         } catch {
             guard value.isOverLimit else { return 0 }
         }
@@ -166,7 +170,8 @@ enum DumpCommands {
         let version = try checkFooter(of: payload, verifiesChecksum: verifiesChecksum)
         var reader = RDBReader(payload.extracting(droppingLast: footerByteCount))
         do throws(CommandError) {
-            try value.read(RDBType(reader.byte(), version: version), from: &reader)
+            let type = try RDBType(reader.byte(), version: version, level: context.level)
+            try value.read(type, from: &reader)
         } catch {
             // Neither the error nor the work that is counted may depend on the inline limit.
             if inlineLimit < limit, value.isOverLimit || value.byteCount == inlineLimit {

@@ -59,9 +59,12 @@ package struct RDBEncoder {
             writer.string(keyspace.string(at: place))
         case .list, .set, .sortedSet:
             typeOffset = begin(key, deadline: place.deadline, database: database)
-            writer.collection(
-                keyspace.elements(at: place),
-                as: type == .list ? .list : type == .set ? .set : .sortedSet)
+            writer.collection(at: place, in: keyspace, keepsMemberTTLs: format == .redis812)
+            if writer.type == .set,
+                keyspace.earliestMemberDeadline(at: place) != Keyspace.noDeadline
+            {
+                losses.append(.memberTTLs)
+            }
         case .hash:
             typeOffset = begin(key, deadline: place.deadline, database: database)
             writer.hash(at: place, in: keyspace, timedType: format.timedHashType)

@@ -5,6 +5,7 @@ package enum RDBFormat: String, CaseIterable, Sendable {
     case redis70 = "redis-7.0"
     case redis74 = "redis-7.4"
     case redis88 = "redis-8.8"
+    case redis812 = "redis-8.12"
     case valkey91 = "valkey-9.1"
 
     /// The consumer that gets pending entries which have none.
@@ -15,6 +16,7 @@ package enum RDBFormat: String, CaseIterable, Sendable {
         case .redis70: "REDIS0010"
         case .redis74: "REDIS0012"
         case .redis88: "REDIS0014"
+        case .redis812: "REDIS0017"
         case .valkey91: "VALKEY080"
         }
     }
@@ -22,7 +24,7 @@ package enum RDBFormat: String, CaseIterable, Sendable {
     var timedHashType: RDBType {
         switch self {
         case .redis70: .hash
-        case .redis74, .redis88: .hashWithDeadlines
+        case .redis74, .redis88, .redis812: .hashWithDeadlines
         case .valkey91: .valkeyHashWithDeadlines
         }
     }
@@ -31,7 +33,7 @@ package enum RDBFormat: String, CaseIterable, Sendable {
         switch self {
         case .redis70: .streamWithCounts
         case .redis74, .valkey91: .streamWithActiveTimes
-        case .redis88: .streamWithReturnedEntries
+        case .redis88, .redis812: .streamWithReturnedEntries
         }
     }
 
@@ -95,6 +97,7 @@ package enum RDBLoss: Comparable, CaseIterable, Sendable {
     case rateLimit
     case onceReply
     case fieldTTLs
+    case memberTTLs
     case staleTime
     case scheduledEntries
     case retention

@@ -21,15 +21,6 @@ extension RDBReader {
             // The length as a string, and a Roaring bitmap.
             _ = (try length(), try string())
             return "a compressed bitmap"
-        case (34, false), (35, false):
-            // The earliest deadline; then a listpack, or each member after its deadline.
-            _ = try skip(8)
-            if type == 34 {
-                _ = try string()
-            } else {
-                for _ in 0..<(try count()) { _ = (try length(), try string()) }
-            }
-            return "a set with member TTLs"
         case (36, false):
             _ = try length()
             return "a GCRA rate limit"

@@ -49,7 +49,7 @@ final class RDBTranscoder {
         }
         if reader.skip(if: RDBFile.Opcode.idleSeconds.rawValue) { _ = try reader.length() }
         if reader.skip(if: RDBFile.Opcode.frequency.rawValue) { _ = try reader.byte() }
-        // All later types are streams, or hashes with field deadlines.
+        // All later types are streams, or have deadlines of elements.
         guard let type = RDBType(rawValue: try reader.byte()),
             type.rawValue <= RDBType.setListpack.rawValue, type != .stream,
             type != .streamWithCounts

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The byte before a value in RDB, the format of Redis's files and of `DUMP`: the value's type and how it is written.
 enum RDBType: UInt8 {
     case string = 0
@@ -24,6 +26,8 @@ enum RDBType: UInt8 {
     case hashListpackWithDeadlines = 25
     case streamWithProducers = 26
     case streamWithReturnedEntries = 27
+    case setListpackWithDeadlines = 34
+    case setWithDeadlines = 35
 
     /// Bytes up to this one are taken for types, including those that Martlet can't read.
     static let lastAssigned: UInt8 = 36
@@ -39,8 +43,10 @@ enum RDBType: UInt8 {
     }
 
     /// Tools write any version, so it only tells Valkey's own types from Redis's with the same number.
-    init(_ byte: UInt8, version: UInt16) throws(CommandError) {
-        if let type = RDBType(rawValue: byte), byte <= 22 || !Self.isValkeys(version: version) {
+    init(_ byte: UInt8, version: UInt16, level: UInt16 = ApplyLevel.newest) throws(CommandError) {
+        if let type = RDBType(rawValue: byte), byte <= 22 || !Self.isValkeys(version: version),
+            byte < Self.setListpackWithDeadlines.rawValue || level >= ApplyLevel.memberDeadlines
+        {
             self = type
             return
         }
@@ -54,7 +60,12 @@ enum RDBType: UInt8 {
 
     /// The version that `DUMP` writes: that of Redis 7.0, or of the first Redis that has the type.
     var version: UInt16 {
-        self == .streamWithReturnedEntries ? 14 : self == .hashWithDeadlines ? 12 : 10
+        switch self {
+        case .setWithDeadlines: 17
+        case .streamWithReturnedEntries: 14
+        case .hashWithDeadlines: 12
+        default: 10
+        }
     }
 
     /// Each type of streams has all that those before it have.

@@ -19,7 +19,7 @@ struct RDBValue {
     /// How many of the strings belong to one element; the member, or the field's name and value, come first.
     private var stride = 1
     private var scores: [Double] = []
-    /// Of each field of a hash, or empty.
+    /// Of each field of a hash or member of a set, or empty.
     private var deadlines: [Int64] = []
     /// Whether it has ``distantField``. It must not be stored then.
     private(set) var hasDistantDeadline = false
@@ -38,8 +38,11 @@ struct RDBValue {
     var memoryByteCount: Int {
         let type: ValueType = if case .stream = layout { .stream } else { effort.type }
         return ContentSize(type, elementCount: effort.count, byteCount: strings.contentByteCount)
-            .memoryByteCount
+            // A set's member with a deadline is stored three times.
+            .memoryByteCount * (hasMemberDeadlines ? 3 : 1)
     }
+
+    var hasMemberDeadlines: Bool { effort.type == .set && !deadlines.isEmpty }
 
     /// Of its longest string.
     var longestByteCount: Int { (0..<strings.count).reduce(0) { max($0, strings[$1].count) } }
@@ -83,8 +86,8 @@ struct RDBValue {
     {
         // The release candidates of Redis 7.4 wrote these hashes, with absolute deadlines. Valkey's type 22 has another layout.
         if version >= 12, !RDBType.isValkeys(version: version) {
-            if byte == 22 { return try readTimedFields(&reader, earliest: 1) }
-            if byte == 23 { return try readPackedTimedFields(&reader) }
+            if byte == 22 { return try readTimed(.hash, &reader, earliest: 1) }
+            if byte == 23 { return try readPackedTimed(.hash, &reader) }
             if RDBHashTemplates.types ~= byte {
                 (layout, stride) = (.hash, 2)
                 return try templates.readHash(type: byte, from: &reader, into: &strings)
@@ -116,13 +119,13 @@ struct RDBValue {
         case .hashZipmap: try read(.hash, .zipmap, &reader, stride: 2)
         case .hashZiplist: try read(.hash, .ziplist, &reader, stride: 2)
         case .hashListpack: try read(.hash, .listpack, &reader, stride: 2)
-        case .hashWithDeadlines:
+        case .hashWithDeadlines, .setWithDeadlines:
             let earliest = try reader.signed(8)
-            try readTimedFields(&reader, earliest: earliest)
-        case .hashListpackWithDeadlines:
-            // The earliest deadline, which follows from the fields.
+            try readTimed(type == .setWithDeadlines ? .set : .hash, &reader, earliest: earliest)
+        case .hashListpackWithDeadlines, .setListpackWithDeadlines:
+            // The earliest deadline, which follows from the elements.
             _ = try reader.skip(8)
-            try readPackedTimedFields(&reader)
+            try readPackedTimed(type == .setListpackWithDeadlines ? .set : .hash, &reader)
         case .valkeyHashWithDeadlines: try readValkeyTimedFields(&reader)
         case .stream, .streamWithCounts, .streamWithActiveTimes, .streamWithProducers,
             .streamWithReturnedEntries:
@@ -185,24 +188,29 @@ struct RDBValue {
         }
     }
 
-    /// Before each field is its deadline, counted from the earliest one as 1; 0 for none.
-    private mutating func readTimedFields(_ reader: inout RDBReader, earliest: Int64)
+    /// Before each field or member is its deadline, counted from the earliest one as 1; 0 for none.
+    private mutating func readTimed(_ type: ValueType, _ reader: inout RDBReader, earliest: Int64)
         throws(CommandError)
     {
-        (layout, stride) = (.hash, 2)
+        (layout, stride) = type == .set ? (.set, 1) : (.hash, 2)
         for _ in 0..<(try reader.count()) {
             let distance = Int64(try reader.length(in: 0...Int.max))
             let (deadline, overflow) = earliest.addingReportingOverflow(distance - 1)
             guard !overflow else { throw .badFormat }
             try append(deadline: distance == 0 ? nil : deadline)
-            for _ in 0..<2 { try reader.string(into: &strings) }
+            for _ in 0..<stride { try reader.string(into: &strings) }
         }
     }
 
-    private mutating func readPackedTimedFields(_ reader: inout RDBReader) throws(CommandError) {
-        try read(.hash, .listpack, &reader, stride: 3)
+    /// Each field's value, or each member, is followed by its deadline; 0 for none.
+    private mutating func readPackedTimed(_ type: ValueType, _ reader: inout RDBReader)
+        throws(CommandError)
+    {
+        try read(type == .set ? .set : .hash, .listpack, &reader, stride: type == .set ? 2 : 3)
         for index in 0..<count {
-            guard let deadline = strings[3 * index + 2].decimalInteger() else { throw .badFormat }
+            guard let deadline = strings[stride * (index + 1) - 1].decimalInteger() else {
+                throw .badFormat
+            }
             try append(deadline: deadline == 0 ? nil : deadline)
         }
     }
@@ -259,7 +267,17 @@ struct RDBValue {
             }
         case .set:
             for index in 0..<count {
-                guard keyspace.add(strings[index], toSet: key, at: &place) else { throw .badFormat }
+                guard keyspace.add(strings[index * stride], toSet: key, at: &place) else {
+                    throw .badFormat
+                }
+            }
+            for index in deadlines.indices where deadlines[index] != Keyspace.noDeadline {
+                let member = strings[index * stride]
+                if deadlines[index] <= now {
+                    keyspace.removeMember(member, at: &place)
+                } else {
+                    keyspace.setMemberDeadline(deadlines[index], of: member, at: &place)
+                }
             }
         case .sortedSet:
             for index in 0..<count {

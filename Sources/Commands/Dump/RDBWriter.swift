@@ -26,10 +26,23 @@ struct RDBWriter {
         bytes.appendFooter(version: type.version)
     }
 
-    mutating func collection(_ elements: Elements, as type: RDBType) {
-        self.type = type
+    /// Encodes a list, set or sorted set.
+    mutating func collection(
+        at place: borrowing Place, in keyspace: borrowing Keyspace, keepsMemberTTLs: Bool = true
+    ) {
+        let earliest = keyspace.earliestMemberDeadline(at: place)
+        type = place.type == .list ? .list : place.type == .set ? .set : .sortedSet
+        if keepsMemberTTLs, earliest != Keyspace.noDeadline {
+            type = .setWithDeadlines
+            time(earliest)
+        }
+        let elements = keyspace.elements(at: place)
         count(elements.count)
         elements.forEach(at: elements.positions) { element, score in
+            if type == .setWithDeadlines {
+                let deadline = elements.storedDeadline(of: element)
+                length(deadline == Keyspace.noDeadline ? 0 : UInt64(deadline - earliest) + 1)
+            }
             string(element)
             if type == .sortedSet { bytes.append(littleEndian: score.bitPattern) }
             return !isTooLarge

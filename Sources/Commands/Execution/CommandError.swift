@@ -22,8 +22,6 @@ package struct CommandError: Error, Equatable, Sendable {
     static let noSuchKey = CommandError("ERR no such key")
     package static let invalidCursor = CommandError("ERR invalid cursor")
 
-    static let fieldsTwice = CommandError("ERR FIELDS keyword specified multiple times")
-
     static func unknownArgument(_ word: Span<UInt8>) -> CommandError {
         CommandError(
             "ERR unknown argument: \(String(decoding: [UInt8](copying: word), as: UTF8.self))")

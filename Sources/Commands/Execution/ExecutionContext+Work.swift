@@ -31,6 +31,11 @@ extension ExecutionContext {
         try willDo(commonWork: count * cost)
     }
 
+    /// Announces and counts changes of set members' deadlines. Each is kept in two trees, like a sorted set's member.
+    mutating func willChangeDeadlines(_ count: Int) throws(CommandError) {
+        try willPass(count, of: .sortedSet)
+    }
+
     /// Announces the removal of a range. That takes O(log n), except in a script, whose undo log copies the elements.
     @inline(__always)
     mutating func willRemove(

@@ -75,6 +75,34 @@ extension ExecutionContext {
         mayWait ? .becameSharded : .shardedStream(key)
     }
 
+    // MARK: Members
+
+    /// Looks up a collection of which any element may matter.
+    @inline(__always)
+    mutating func locateElements(
+        _ key: Span<UInt8>, of type: ValueType, in keyspace: borrowing Keyspace
+    ) throws(CommandError) -> Place {
+        let place = try locate(key, of: type, in: keyspace)
+        noteUncertainMembers(at: place, in: keyspace)
+        return place
+    }
+
+    /// Notes if the key is a set with a member that may have expired, which isn't certain yet.
+    @inline(__always)
+    mutating func noteUncertainMembers(at place: borrowing Place, in keyspace: borrowing Keyspace) {
+        guard place.type == .set, present > place.now else { return }
+        if keyspace.earliestMemberDeadline(at: place) <= present {
+            report.sawUncertainDeadline = true
+        }
+    }
+
+    /// The deadline of a set's member, if there is such a member. Notes a deadline that is not certain.
+    mutating func deadline(of member: Span<UInt8>, in elements: Elements) -> Int64? {
+        let deadline = elements.deadline(of: member)
+        if let deadline, deadline <= present { report.sawUncertainDeadline = true }
+        return deadline
+    }
+
     // MARK: Fields
 
     /// Looks up the hash that a request about some of its fields is for. Each may have to be looked for past

@@ -138,7 +138,7 @@ enum GeoCommands {
         var members = MemberList()
         for match in matches {
             members.append(match.positions, of: elements) {
-                query.storesDistance ? match.meters / query.metersPerUnit : $0
+                query.storesDistance ? match.meters / query.metersPerUnit : $1
             }
         }
         return members

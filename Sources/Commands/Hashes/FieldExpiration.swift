@@ -1,6 +1,6 @@
 import RESP
 
-/// When fields of a hash are to end, as an argument says it.
+/// When fields of a hash or members of a set are to end, as an argument says it.
 enum FieldExpiration {
     /// The latest deadline (Redis: `HFE_MAX_ABS_TIME_MSEC`).
     static let limit: Int64 = (1 << 46) - 1

@@ -1,18 +1,18 @@
 import RESP
 
-/// The arguments of the `HEXPIRE` family behind the time: `[NX|XX|GT|LT] FIELDS count name …`, in any
+/// The arguments of the `HEXPIRE` and `SEXPIRE` families behind the time: `[NX|XX|GT|LT] FIELDS count name …`, in any
 /// order.
 struct FieldExpireOptions {
     private(set) var conditions = ExpireOptions()
     let fields: FieldList
 
-    init(parsing request: borrowing Request) throws(CommandError) {
+    init(parsing request: borrowing Request, of noun: ElementNoun = .field) throws(CommandError) {
         var fields: FieldList?
         var index = 3
         while index < request.count {
-            if request[index].equalsIgnoringCase("fields") {
-                guard fields == nil else { throw .fieldsTwice }
-                let list = try Self.list(request, at: index)
+            if noun.isKeyword(request[index]) {
+                guard fields == nil else { throw noun.keywordTwice }
+                let list = try Self.list(request, at: index, of: noun)
                 fields = list
                 index = list.indices.upperBound
             } else if conditions.take(request[index]) {
@@ -21,7 +21,7 @@ struct FieldExpireOptions {
                 throw .unknownArgument(request[index])
             }
         }
-        guard let fields else { throw CommandError("ERR missing FIELDS argument") }
+        guard let fields else { throw noun.missingKeyword }
         guard conditions.count <= 1 else {
             throw CommandError("ERR Multiple condition flags specified")
         }
@@ -29,14 +29,16 @@ struct FieldExpireOptions {
     }
 
     private static func list(
-        _ request: borrowing Request, at index: Int
+        _ request: borrowing Request, at index: Int, of noun: ElementNoun
     ) throws(CommandError) -> FieldList {
         guard index + 2 < request.count else {
             throw CommandError(
-                "ERR FIELDS requires at least numfields and one field argument")
+                "ERR \(noun.keyword) requires at least num\(noun.rawValue)s and one \(noun.rawValue) argument"
+            )
         }
         guard let count = request[index + 1].decimalInteger(), 1...Int64(Int32.max) ~= count else {
-            throw CommandError("ERR Parameter `numFields` should be greater than 0")
+            let name = noun == .field ? "numFields" : "numMembers"
+            throw CommandError("ERR Parameter `\(name)` should be greater than 0")
         }
         guard count <= Int64(request.count - index - 2) else {
             throw CommandError("ERR wrong number of arguments")

@@ -1,6 +1,6 @@
 import RESP
 
-/// The arguments `FIELDS count name …`.
+/// The arguments `FIELDS count name …`, or the same with `MEMBERS`.
 struct FieldList {
     /// The index of the first name.
     let first: Int
@@ -12,17 +12,19 @@ struct FieldList {
     }
 
     /// Parses a list that begins with argument `index` and is the request's end.
-    init(parsing request: borrowing Request, at index: Int) throws(CommandError) {
-        guard request[index].equalsIgnoringCase("fields") else {
+    init(parsing request: borrowing Request, at index: Int, of noun: ElementNoun = .field)
+        throws(CommandError)
+    {
+        guard noun.isKeyword(request[index]) else {
             throw CommandError(
-                "ERR Mandatory argument FIELDS is missing or not at the right position")
+                "ERR Mandatory argument \(noun.keyword) is missing or not at the right position")
         }
         guard let count = request[index + 1].decimalInteger(), count > 0 else {
-            throw CommandError("ERR Number of fields must be a positive integer")
+            throw CommandError("ERR Number of \(noun.rawValue)s must be a positive integer")
         }
         guard count == Int64(request.count - index - 2) else {
             throw CommandError(
-                "ERR The `numfields` parameter must match the number of arguments")
+                "ERR The `num\(noun.rawValue)s` parameter must match the number of arguments")
         }
         self.init(first: index + 2, count: Int(count))
     }

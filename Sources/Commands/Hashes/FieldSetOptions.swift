@@ -1,14 +1,16 @@
 import Primitives
 import RESP
 
-/// The arguments of `HGETEX` and `HSETEX` behind the key: options and `FIELDS count …`, in any order.
+/// The arguments of `HGETEX`, `HSETEX` and `SADDEX` behind the key: options and `FIELDS count …`, in any order.
 struct FieldSetOptions {
     enum Command: String {
         case hgetex
         case hsetex
+        case saddex
 
+        var noun: ElementNoun { self == .saddex ? .member : .field }
         /// Arguments for each field: its name, and its value.
-        var stride: Int { self == .hgetex ? 1 : 2 }
+        var stride: Int { self == .hsetex ? 2 : 1 }
     }
 
     enum Condition {
@@ -47,7 +49,7 @@ struct FieldSetOptions {
         self.command = command
         var index = 2
         while index < request.count {
-            if request[index].equalsIgnoringCase("fields") {
+            if command.noun.isKeyword(request[index]) {
                 try takeFields(request, index)
                 index = first + count * command.stride
             } else if try takeTime(request, index, now) {
@@ -60,7 +62,7 @@ struct FieldSetOptions {
                 throw .unknownArgument(request[index])
             }
         }
-        guard count > 0 else { throw CommandError("ERR missing FIELDS argument") }
+        guard count > 0 else { throw command.noun.missingKeyword }
     }
 
     /// Where the names are.
@@ -71,12 +73,12 @@ struct FieldSetOptions {
     private mutating func takeFields(
         _ request: borrowing Request, _ index: Int
     ) throws(CommandError) {
-        guard count == 0 else { throw .fieldsTwice }
+        guard count == 0 else { throw command.noun.keywordTwice }
         guard index + 1 + command.stride < request.count else {
             throw .wrongArgumentCount(command.rawValue)
         }
         guard let count = request[index + 1].decimalInteger(), 1...Int64(Int32.max) ~= count else {
-            throw CommandError("ERR invalid number of fields")
+            throw CommandError("ERR invalid number of \(command.noun.rawValue)s")
         }
         first = index + 2
         guard Int(count) * command.stride <= request.count - first else {
@@ -116,12 +118,12 @@ struct FieldSetOptions {
         case .hgetex:
             guard word.equalsIgnoringCase("persist") else { return false }
             try setTime(.persist)
-        case .hsetex:
+        case .hsetex, .saddex:
             if word.equalsIgnoringCase("keepttl") {
                 try setTime(.keep)
-            } else if word.equalsIgnoringCase("fnx") {
+            } else if word.equalsIgnoringCase(command == .saddex ? "mnx" : "fnx") {
                 try setCondition(.allAbsent)
-            } else if word.equalsIgnoringCase("fxx") {
+            } else if word.equalsIgnoringCase(command == .saddex ? "mxx" : "fxx") {
                 try setCondition(.allPresent)
             } else {
                 return false
@@ -149,7 +151,8 @@ struct FieldSetOptions {
 
     private mutating func setCondition(_ new: Condition) throws(CommandError) {
         guard condition == .none else {
-            throw CommandError("ERR Only one of FXX or FNX arguments can be specified")
+            let words = command == .saddex ? "MXX or MNX" : "FXX or FNX"
+            throw CommandError("ERR Only one of \(words) arguments can be specified")
         }
         condition = new
     }

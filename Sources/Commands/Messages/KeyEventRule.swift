@@ -26,6 +26,8 @@ package enum KeyEventRule: Sendable {
     case incrementWithDeadline
     case fieldDeadlines
     case setFields
+    case memberDeadlines
+    case addMembers
     case addEntry
     /// The event if the stream has fewer entries.
     case removeEntries(String)

@@ -19,7 +19,7 @@ package struct KeyEvents {
         /// Whether its time is over, and it isn't removed yet.
         var hasEnded = false
         var deadline = Keyspace.noDeadline
-        /// Of a hash or a stream.
+        /// Of a hash, a set or a stream.
         var elementCount = 0
         var addedCount = 0
         var groupCount = 0
@@ -104,11 +104,14 @@ package struct KeyEvents {
                 case .keyEnded: Event(name: "expired", eventClass: .expired, key: key)
                 case .keyEvicted: Event(name: "evicted", eventClass: .evicted, key: key)
                 case .fieldEnded: Event(name: "hexpired", eventClass: .hash, key: key)
+                case .memberEnded: Event(name: "sexpired", eventClass: .set, key: key)
                 case .nothingLeft: Event(name: "del", eventClass: .generic, key: key)
                 case .entryEntered: Event(name: "xadd", eventClass: .stream, key: key)
                 }
-            // Fields that end together are one event.
-            if event != events.last || due != .fieldEnded { events.append(event) }
+            // Fields or members that end together are one event.
+            if event != events.last || due != .fieldEnded && due != .memberEnded {
+                events.append(event)
+            }
         }
         return events
     }
@@ -172,6 +175,7 @@ package struct KeyEvents {
                 Self.has("byfloat", in: request, from: 2) ? "incrbyfloat" : "incrby", first,
                 setsDeadline: keys[first].after.deadline != keys[first].before.deadline)
         case .fieldDeadlines, .setFields: changeFields(of: first, request)
+        case .memberDeadlines, .addMembers: changeMembers(of: first, request)
         case .addEntry, .removeEntries, .destroyGroup, .consumers:
             for key in changed { changeStream(key) }
         }
@@ -245,6 +249,20 @@ package struct KeyEvents {
         }
     }
 
+    private mutating func changeMembers(of key: Int, _ request: borrowing Request) {
+        guard keys[key].after.elementCount >= keys[key].before.elementCount else {
+            return change("srem", .set, key)
+        }
+        guard case .addMembers = rule else { return change("sexpire", .set, key) }
+        if keys[key].after.elementCount > keys[key].before.elementCount { tell("sadd", .set, key) }
+        switch (try? FieldSetOptions(parsing: request, .saddex, now: now))?.time {
+        case .deadline?: add("sexpire", .set, key)
+        case _ where keys[key].after.elementCount == keys[key].before.elementCount:
+            add("spersist", .set, key)
+        default: break
+        }
+    }
+
     private mutating func changeStream(_ key: Int) {
         let (before, after) = (keys[key].before, keys[key].after)
         let addedCount = after.addedCount - before.addedCount
@@ -297,6 +315,7 @@ package struct KeyEvents {
         guard place.isPresent else { return facts }
         facts.deadline = place.deadline
         if place.type == .hash { facts.elementCount = keyspace.fieldCount(at: place) }
+        if place.type == .set { facts.elementCount = keyspace.elements(at: place).count }
         guard place.type == .stream else { return facts }
         let stream = keyspace.findStream(at: place)
         facts.elementCount = keyspace[stream].count

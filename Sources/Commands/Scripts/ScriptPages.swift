@@ -59,7 +59,7 @@ enum ScriptPages {
             let place =
                 type == .hash
                 ? try context.locateFields(request[1], in: keyspace)
-                : try context.locate(request[1], of: type, in: keyspace)
+                : try context.locateElements(request[1], of: type, in: keyspace)
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }

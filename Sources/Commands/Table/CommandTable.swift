@@ -10,7 +10,8 @@ package struct CommandTable: Sendable {
             SpreadCommands.rows,
             SyncCommands.rows,
             SaveCommands.rows,
-            ListCommands.rows, SetCommands.rows, SortedSetCommands.rows, BitmapCommands.rows,
+            ListCommands.rows, SetCommands.rows, MemberTTLCommands.rows, SortedSetCommands.rows,
+            BitmapCommands.rows,
             HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
             ScriptCommands.rows, MessageCommands.rows, UserCommands.rows,
         ].flatMap { $0 })

@@ -15,7 +15,7 @@ package struct CapturedValue: Sendable {
     /// Names and values in turn, each with its short byte count. Empty if the value exceeds every limit.
     private var fields: [UInt8] = []
 
-    /// Copies the value if its size is within `byteLimit`. Hash fields that have expired at `now` are left out.
+    /// Copies the value if its size is within `byteLimit`. Fields and members that have expired at `now` are left out.
     init(of entry: Entry, byteLimit: Int, now: Int64) {
         (type, size) = (entry.type, Self.size(of: entry))
         guard size <= byteLimit else { return }
@@ -39,7 +39,7 @@ package struct CapturedValue: Sendable {
                 if deadline > now { append(name, value) }
             }
         case .list, .set, .sortedSet:
-            let elements = Elements(entry)
+            let elements = Elements(entry, now: now)
             var position: Int64 = 0
             elements.forEach(at: elements.positions) { [type] element, score in
                 if type == .list {

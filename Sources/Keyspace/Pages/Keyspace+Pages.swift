@@ -84,11 +84,12 @@ extension Keyspace {
             return sortedSetPage(of: entry, from: cursor, count: count, visit)
         }
         let elements = Elements(entry)
+        let live = Elements(entry, now: place.now)
         var page = ScanPage(count: Self.isSinglePage(entry) ? elements.count : count)
         let first = elements.search(max(ShortCursor.setOrder(of: cursor), 1), Span()).position
         elements.forEach(at: first..<elements.count) { member, score in
             guard page.takes(ElementOrder.of(member: member)) else { return false }
-            visit(member, score)
+            if !live.hides(member) { visit(member, score) }
             return true
         }
         return ShortCursor.cursor(ofSetOrder: page.next)

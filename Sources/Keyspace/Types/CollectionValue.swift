@@ -10,6 +10,11 @@ enum CollectionValue {
         elements.forEachOrdered(at: elements.positions) { order, element in
             hash = Entry.hash(of: element, secret: mixed(hash ^ order))
         }
+        if entry.hasMemberDeadlines {
+            entry.collection.deadlines.value.forEachRow { key, row in
+                hash = Entry.hash(of: row, secret: key.hash(from: hash))
+            }
+        }
         return hash
     }
 
@@ -25,6 +30,9 @@ enum CollectionValue {
             copy.collection.insert(order, element, at: position)
             position += 1
         }
+        if entry.hasMemberDeadlines {
+            copy.collection.deadlines = Box(entry.collection.deadlines.value.copy())
+        }
         return copy
     }
 
@@ -34,7 +42,11 @@ enum CollectionValue {
     static func write(_ entry: Entry, into output: inout [UInt8]) -> SnapshotWalk.LargeValue? {
         if !entry.isCompact, entry.isLargeSpread {
             entry.collection.elements.beginWalk()
-            return SnapshotWalk.LargeValue(entry: entry)
+            guard entry.hasMemberDeadlines else {
+                return SnapshotWalk.LargeValue(entry: entry, trees: 0..<1)
+            }
+            entry.collection.deadlines.value.beginWalk()
+            return SnapshotWalk.LargeValue(entry: entry, trees: 0..<2)
         }
         output.append(SnapshotRecord.collection)
         output.append(keyOf: entry)
@@ -49,6 +61,9 @@ enum CollectionValue {
         elements.forEachOrdered(at: elements.positions) {
             writer.append(BlockTreeKey($0, 0), $1, into: &output)
         }
+        if entry.hasMemberDeadlines {
+            entry.collection.deadlines.value.forEachRow { writer.append($0, $1, into: &output) }
+        }
         writer.end(&output)
     }
 
@@ -57,11 +72,17 @@ enum CollectionValue {
         of value: inout SnapshotWalk.LargeValue, into output: inout [UInt8]
     ) -> Bool {
         var writer = ElementPartWriter(offset: value.offset)
-        let hasMore = value.entry.collection.elements.continueWalk(
-            byteBudget: SnapshotRecord.partByteCount
-        ) { writer.append($0, byteCount: $1, part: $2, into: &output) }
+        func append(_ key: BlockTreeKey, _ byteCount: Int, _ part: Span<UInt8>) {
+            writer.append(key, byteCount: byteCount, part: part, into: &output)
+        }
+        let budget = SnapshotRecord.partByteCount
+        let hasMore =
+            value.trees.lowerBound == 0
+            ? value.entry.collection.elements.continueWalk(byteBudget: budget, append)
+            : value.entry.collection.deadlines.value.continueWalk(byteBudget: budget, append)
         value.offset = writer.end(&output)
-        return hasMore
+        if !hasMore { value.trees.removeFirst() }
+        return !value.trees.isEmpty
     }
 }
 
@@ -69,7 +90,7 @@ enum CollectionValue {
 
 /// The large collection whose parts come.
 struct BegunCollection {
-    /// How many elements it has so far.
+    /// How many elements and member deadlines it has so far.
     var count = 0
     /// The key of the element that comes in parts.
     var element: BlockTreeKey?
@@ -145,11 +166,30 @@ extension SnapshotDecoder {
         _ order: BlockTreeKey, _ element: Span<UInt8>, as position: Int, to key: Key,
         at place: inout Place
     ) -> Bool {
+        if order.low == MemberDeadlines.rowMark {
+            return position > 0 && appendDeadline(element, order: order.high, at: &place)
+        }
         guard order.low == 0, key.deadline > .min, place.type == (position == 0 ? nil : key.type),
+            keyspace.elements(at: place).count == position,
             keyspace.elements(at: place).mayEnd(with: order.high, element, as: key.type)
         else { return false }
         keyspace.insert(order.high, element, at: position, key.type, of: key.name.span, at: &place)
         if place.deadline != key.deadline { keyspace.setDeadline(key.deadline, at: &place) }
+        return true
+    }
+
+    /// - Returns: Whether the row belongs to a member that has no deadline yet.
+    private mutating func appendDeadline(_ row: Span<UInt8>, order: UInt64, at place: inout Place)
+        -> Bool
+    {
+        guard level >= ApplyLevel.memberDeadlines, place.type == .set,
+            MemberDeadlines.isValid(row, order: order)
+        else { return false }
+        let member = MemberDeadlines.member(in: row)
+        guard keyspace.elements(at: place).deadline(of: member) == Keyspace.noDeadline else {
+            return false
+        }
+        keyspace.setMemberDeadline(MemberDeadlines.deadline(in: row), of: member, at: &place)
         return true
     }
 }

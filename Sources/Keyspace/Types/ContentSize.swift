@@ -2,7 +2,7 @@
 package struct ContentSize {
     package let type: ValueType
     package let elementCount: Int
-    /// The bytes of all elements, without scores.
+    /// The bytes of all elements, without scores, and the memory of a set's member deadlines.
     package let byteCount: Int
 
     package init(_ type: ValueType, elementCount: Int, byteCount: Int) {
@@ -32,7 +32,9 @@ extension Keyspace {
         let entry = presentEntry(place)
         if entry.type == .stream { return entry.stream.contentSize }
         let size = entry.size
-        return ContentSize(entry.type, elementCount: size.elementCount, byteCount: size.byteCount)
+        return ContentSize(
+            entry.type, elementCount: size.elementCount,
+            byteCount: size.byteCount + entry.memberDeadlineByteCount)
     }
 }
 

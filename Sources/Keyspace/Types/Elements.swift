@@ -2,23 +2,41 @@
 ///
 /// Each has a position, from 0 on, which is the same on all replicas whatever form the value has there. Members of a set count as
 /// having the score 1.
+///
+/// A set's expired members keep their positions until they are removed, but are neither counted, visited nor found. So
+/// ``positions`` may be longer than ``count``.
 package struct Elements: ~Escapable {
     private let entry: Entry?
     private let type: ValueType
-    package let count: Int
+    private let storedCount: Int
+    package private(set) var count: Int
+    /// Members whose deadline is not later are hidden.
+    private var now = Int64.min
 
     /// The caller says what keeps the entry as it is.
     @_lifetime(immortal)
     init(_ entry: Entry?) {
         self.entry = entry
         type = entry?.type ?? .list
-        count =
+        storedCount =
             entry.map { $0.isCompact ? ElementBlock($0).count : $0.collection.elements.count } ?? 0
+        count = storedCount
     }
 
-    package var positions: Range<Int> { 0..<count }
+    /// The same without the members that have expired at `now`.
+    @_lifetime(immortal)
+    init(_ entry: Entry?, now: Int64) {
+        self.init(entry)
+        guard type == .set, let entry, entry.hasMemberDeadlines else { return }
+        self.now = now
+        count -= entry.collection.deadlines.value.count(through: now)
+    }
 
-    /// Of all elements, without their scores.
+    package var positions: Range<Int> { 0..<storedCount }
+
+    package var hasExpiredMembers: Bool { count != storedCount }
+
+    /// Of all stored elements, without their scores.
     package var byteCount: Int {
         if let entry, !entry.isCompact { return entry.collection.elements.totals.payloadByteCount }
         return byteCount(at: positions)
@@ -52,7 +70,7 @@ package struct Elements: ~Escapable {
         let hasScores = type == .sortedSet
         guard entry.isCompact else {
             return entry.collection.elements.forEach(at: positions, isReversed: isReversed) {
-                visit($1, hasScores ? ElementOrder.score(of: $0.high) : 1)
+                hides($1) || visit($1, hasScores ? ElementOrder.score(of: $0.high) : 1)
             }
         }
         let block = ElementBlock(entry)
@@ -158,7 +176,7 @@ package struct Elements: ~Escapable {
     package func position(of member: Span<UInt8>) -> Int? {
         guard let score = type == .sortedSet ? score(of: member) : 1 else { return nil }
         let found = search(order(of: member, score), member)
-        return found.isFound ? found.position : nil
+        return found.isFound && !hides(member) ? found.position : nil
     }
 
     /// How many members of a sorted set have a lower score, or with `orEqual` no higher one.
@@ -177,6 +195,29 @@ package struct Elements: ~Escapable {
             return sign
         }
         return found.position + (found.isFound && orEqual ? 1 : 0)
+    }
+
+    // MARK: Deadlines
+
+    /// The estimated memory of the members' deadlines; 0 if there are none.
+    package var deadlineByteCount: Int { entry?.memberDeadlineByteCount ?? 0 }
+
+    /// The deadline of a set's member, or ``Keyspace/noDeadline``; `nil` when there is no such member.
+    package func deadline(of member: Span<UInt8>) -> Int64? {
+        position(of: member) == nil ? nil : storedDeadline(of: member)
+    }
+
+    /// The same for a member that is known to be there.
+    @inline(never)
+    package func storedDeadline(of member: Span<UInt8>) -> Int64 {
+        guard let entry, entry.hasMemberDeadlines else { return Entry.noDeadline }
+        return entry.collection.deadlines.value.deadline(of: member)
+    }
+
+    /// Whether a stored member has expired.
+    @inline(__always)
+    func hides(_ member: Span<UInt8>) -> Bool {
+        hasExpiredMembers && storedDeadline(of: member) <= now
     }
 
     // MARK: Walks
@@ -201,10 +242,10 @@ package struct Elements: ~Escapable {
             ) { visit($1, ElementOrder.score(of: $0)) }
         }
         var page = ScanPage(count: count)
-        let rest = search(max(cursor, 1), Span()).position..<self.count
+        let rest = search(max(cursor, 1), Span()).position..<storedCount
         entry.collection.elements.forEach(at: rest, isReversed: false) { key, member in
             guard page.takes(key.high) else { return false }
-            visit(member, 1)
+            if !hides(member) { visit(member, 1) }
             return true
         }
         return page.next

@@ -9,7 +9,7 @@ extension Keyspace {
     package func elements(at place: borrowing Place) -> Elements {
         check(place)
         precondition(place.type?.isCollection ?? true, "the elements of a key of another type")
-        return Elements(place.isPresent ? place.entry : nil)
+        return Elements(place.isPresent ? place.entry : nil, now: place.now)
     }
 
     /// Adds an element to a list, in front of the one at `position` or behind all.
@@ -34,8 +34,14 @@ extension Keyspace {
     ) -> Bool {
         let order = ElementOrder.of(member: member)
         let (position, isFound) = elements(at: place).search(order, member)
-        if !isFound { insert(order, member, at: position, .set, of: key, at: &place) }
-        return !isFound
+        if !isFound {
+            insert(order, member, at: position, .set, of: key, at: &place)
+        } else if elements(at: place).hides(member) {
+            setMemberDeadline(Self.noDeadline, of: member, at: &place)
+        } else {
+            return false
+        }
+        return true
     }
 
     /// Gives a member of a sorted set a score. `former` is what ``Elements/score(of:)`` has answered.
@@ -87,7 +93,7 @@ extension Keyspace {
         return true
     }
 
-    /// Removes elements. The memory of many is freed by ``freeSome(limit:)``.
+    /// Removes elements: all of them, or some that have not expired. The memory of many is freed by ``freeSome(limit:)``.
     ///
     /// - Complexity: O(log n), however many there are.
     package mutating func removeElements(at positions: Range<Int>, at place: inout Place) {
@@ -110,6 +116,7 @@ extension Keyspace {
 
     /// Removes elements, and keeps the key even if none are left.
     mutating func cut(_ positions: Range<Int>, from entry: Entry) {
+        if entry.hasMemberDeadlines { removeDeadlines(at: positions, of: entry) }
         undo?.value.willRemove(positions, of: entry)
         willChange(entry)
         if entry.isCompact { return ElementBlock(entry).remove(at: positions) }
@@ -119,7 +126,7 @@ extension Keyspace {
         buryCutOff(of: entry)
     }
 
-    private mutating func change(_ entry: Entry, _ body: (inout SpreadCollection) -> Void) {
+    mutating func change(_ entry: Entry, _ body: (inout SpreadCollection) -> Void) {
         let type = entry.type
         byteCount -= entry.collection.byteCount(as: type)
         body(&entry.collection)
@@ -146,11 +153,7 @@ extension Keyspace {
         willChange(entry)
         let needed = entry.isCompact ? ElementBlock(entry).usedByteCount + added : 0
         if entry.isCompact, !compactLimits.admit(order, element, to: entry, byteCount: needed) {
-            let spread = CollectionValue.spreadCopy(
-                of: original, named: original.key, secret: hashSecret, era: era)
-            spread.deadline = entry.deadline
-            replace(entry, with: spread, at: place)
-            entry = spread
+            entry = spreadCollection(original, at: place)
         }
         if entry.isCompact {
             // A long list is often a queue, whose elements are moved whenever its spare room is used up.
@@ -165,6 +168,15 @@ extension Keyspace {
             change(entry) { $0.insert(order, element, at: position) }
         }
         refresh(&place, entry: entry)
+    }
+
+    /// Replaces a compact collection by a spread one, and returns that. `place` must still be refreshed.
+    mutating func spreadCollection(_ entry: Entry, at place: borrowing Place) -> Entry {
+        let spread = CollectionValue.spreadCopy(
+            of: entry, named: entry.key, secret: hashSecret, era: era)
+        spread.deadline = entry.deadline
+        replace(entry, with: spread, at: place)
+        return spread
     }
 
     // MARK: Freeing

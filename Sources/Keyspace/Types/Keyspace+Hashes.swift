@@ -150,13 +150,14 @@ extension Keyspace {
 
     // MARK: Deadlines of fields
 
-    /// How many hashes have a field with a TTL. It is estimated from a sample once more than 128 keys have any TTL, because a
+    /// How many hashes and sets have a field or member with a TTL. It is estimated from a sample once more than 128 keys have any TTL, because a
     /// counter would cost every write.
     package func estimateTimedHashCount() -> Int {
         let total = expiries.evictable.placeCount
         let sampleCount = min(total, 128)
         let found = (0..<sampleCount).count { number in
             let entry = expiries.evictable[number * total / sampleCount]
+            if entry.hasMemberDeadlines { return true }
             return entry.type == .hash && !entry.isCompactHash
                 && entry.fields.earliestDeadline != Self.noDeadline
         }

@@ -23,14 +23,15 @@ package struct MemberList: ~Copyable {
     /// - Complexity: O(members).
     package var byteCount: Int { items.reduce(0) { $0 + $1.range.count } }
 
-    /// Adds the members at `positions`, each with the score that `weigh` makes of its own.
+    /// Adds the members at `positions`, each with the score that `weigh` makes of it and its own score.
     package mutating func append(
-        _ positions: Range<Int>, of elements: Elements, weigh: (Double) -> Double = { $0 }
+        _ positions: Range<Int>, of elements: Elements,
+        weigh: (Span<UInt8>, Double) -> Double = { $1 }
     ) {
         elements.forEach(at: positions) { member, score in
             let start = bytes.count
             bytes.append(member)
-            items.append(Item(order: 0, score: weigh(score), range: start..<bytes.count))
+            items.append(Item(order: 0, score: weigh(member, score), range: start..<bytes.count))
             return true
         }
     }
@@ -57,7 +58,8 @@ package struct MemberList: ~Copyable {
     /// Adds a key's members to a list that only this method has filled. For a member that the list has already, `combine` gets
     /// the old score and the weighed new one.
     package mutating func unite(
-        with place: borrowing Place, in keyspace: borrowing Keyspace, weigh: (Double) -> Double,
+        with place: borrowing Place, in keyspace: borrowing Keyspace,
+        weigh: (Span<UInt8>, Double) -> Double,
         combine: (Double, Double) -> Double
     ) {
         let elements = keyspace.elements(at: place)
@@ -72,14 +74,14 @@ package struct MemberList: ~Copyable {
                 if slots[slot] >> 32 == hash,
                     bytes.span.extracting(items[index].range).isSame(as: member)
                 {
-                    items[index].score = combine(items[index].score, weigh(score))
+                    items[index].score = combine(items[index].score, weigh(member, score))
                     return true
                 }
                 slot = (slot + 1) & mask
             }
             let start = bytes.count
             bytes.append(member)
-            items.append(Item(order: 0, score: weigh(score), range: start..<bytes.count))
+            items.append(Item(order: 0, score: weigh(member, score), range: start..<bytes.count))
             slots[slot] = hash << 32 | UInt64(items.count)
             return true
         }

@@ -3,6 +3,8 @@ struct SpreadCollection: ~Copyable {
     var elements: BlockTree
     /// Only a sorted set has one.
     var index = Box<MemberIndex>()
+    /// Allocated for a set's first member with a deadline. It stays, because a snapshot may be walking it.
+    var deadlines = Box<MemberDeadlines>()
 
     init(_ type: ValueType, secret: UInt64) {
         // Lists change at their ends; in the others each change moves half a block.
@@ -23,13 +25,28 @@ struct SpreadCollection: ~Copyable {
         // Blocks that are split in the middle stay less full than those of a list.
         let percent = type == .list ? 112 : type == .set ? 133 : 143
         return MemoryLayout<Self>.size + (sum.payloadByteCount + sum.count * slotByteCount)
-            * percent / 100
+            * percent / 100 + (deadlines.isEmpty ? 0 : deadlines.value.byteCount)
     }
 
     /// The same, by a look at its blocks.
     var memoryByteCount: Int {
         MemoryLayout<Self>.size + elements.memoryByteCount
             + (index.isEmpty ? 0 : index.value.rows.memoryByteCount)
+            + (deadlines.isEmpty ? 0 : deadlines.value.memoryByteCount)
+    }
+
+    /// When the first member of a set expires.
+    var earliestDeadline: Int64 { deadlines.isEmpty ? Entry.noDeadline : deadlines.value.earliest }
+
+    /// When the last member of a set expires; ``Entry/noDeadline`` if one never does.
+    var end: Int64 {
+        deadlines.isEmpty || deadlines.value.count < elements.count
+            ? Entry.noDeadline : deadlines.value.latest
+    }
+
+    mutating func setDeadline(_ deadline: Int64, of member: Span<UInt8>) {
+        if deadlines.isEmpty { deadlines = Box(MemberDeadlines()) }
+        deadlines.value.set(deadline, of: member)
     }
 
     mutating func insert(_ order: UInt64, _ element: Span<UInt8>, at position: Int) {
@@ -54,6 +71,7 @@ struct SpreadCollection: ~Copyable {
     /// See ``BlockTree/freeSome(limit:)``.
     mutating func freeSome(limit: Int) -> Int {
         let freed = elements.freeSome(limit: limit)
+        if !deadlines.isEmpty { return freed + deadlines.value.freeSome(limit: limit - freed) }
         return index.isEmpty ? freed : freed + index.value.rows.freeSome(limit: limit - freed)
     }
 }

@@ -222,7 +222,7 @@ extension Keyspace {
             value = 256 + entry.stream.entries.totals.payloadByteCount + count * 8 + parts
         }
         let header = entry.deadline == Self.noDeadline ? 48 : 64
-        return (header + entry.keyByteCount + value, count)
+        return (header + entry.keyByteCount + value + entry.memberDeadlineByteCount, count)
     }
 }
 
@@ -234,8 +234,8 @@ extension Entry {
 
     private var endOfSpread: Int64 {
         switch type {
-        case .string, .stream, .lock, .rate, .once, .sharding, .list, .set, .sortedSet:
-            return deadline
+        case .string, .stream, .lock, .rate, .once, .sharding, .list, .sortedSet: return deadline
+        case .set: return min(deadline, collection.end)
         case .hash: return fields.isTimed ? min(deadline, fields.end) : deadline
         }
     }
@@ -247,7 +247,8 @@ extension Entry {
             return type == .lock ? LockValue.earliestEnd(of: value) : deadline
         }
         switch type {
-        case .string, .lock, .rate, .once, .sharding, .list, .set, .sortedSet: return deadline
+        case .string, .lock, .rate, .once, .sharding, .list, .sortedSet: return deadline
+        case .set: return min(deadline, collection.earliestDeadline)
         case .hash: return min(deadline, fields.earliestDeadline)
         case .stream: return min(deadline, stream.due)
         }
@@ -280,8 +281,9 @@ extension Keyspace {
     mutating func takeEarliestElement(of entry: Entry, now: Int64, isMemoryFull: Bool) -> DueElement
     {
         switch entry.type {
-        case .string, .rate, .once, .sharding, .list, .set, .sortedSet:
+        case .string, .rate, .once, .sharding, .list, .sortedSet:
             preconditionFailure("a \(entry.type) has no elements that end")
+        case .set: .removed(isLast: removeEarliestMember(of: entry))
         case .hash: .removed(isLast: removeEarliestField(of: entry))
         case .lock: .removed(isLast: removeEarliestHolder(of: entry))
         case .stream: advanceStream(of: entry, now: now, isMemoryFull: isMemoryFull)
@@ -387,7 +389,9 @@ extension Keyspace {
         switch entry.type {
         case .string, .hash, .lock, .rate, .once, .sharding: break
         case .stream: buryLooseParts(of: entry)
-        case .list, .set, .sortedSet: buryCutOff(of: entry)
+        case .list, .set, .sortedSet:
+            buryCutOff(of: entry)
+            buryCutOffDeadlines(of: entry)
         }
     }
 }

@@ -130,6 +130,7 @@ extension Keyspace {
                     of: key, at: &place)
             }
             leaf.deallocate()
+        case .changedDeadline(let former): setMemberDeadline(former, of: bytes, at: &place)
         }
     }
 }

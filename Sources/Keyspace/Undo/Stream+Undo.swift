@@ -61,6 +61,7 @@ extension Stream {
                 entries.set(leaf.key(at: index), to: leaf.payload(at: index))
             }
             leaf.deallocate()
+        case .changedDeadline: preconditionFailure("the deadline of a stream's entry")
         }
     }
 }

@@ -176,6 +176,12 @@ struct UndoLog: ~Copyable {
         }
     }
 
+    @inline(never)
+    mutating func willChangeDeadline(of member: Span<UInt8>, from former: Int64, in entry: Entry) {
+        guard touch(entry) else { return }
+        push(ElementUndo.changedDeadline(from: former), member, charge: Charge.small + member.count)
+    }
+
     private mutating func chargeRemoval(count: Int) {
         charged &+= min(count, Charge.copiedElementCount) &* Charge.small &+ count &* 2
     }

@@ -57,6 +57,8 @@ enum ElementUndo: StackRecord {
     case removed(position: Int, BlockTreeKey)
     /// A whole leaf was removed, and is pinned.
     case removedLeaf(position: Int, BlockTreeLeaf)
+    /// Bytes: a set's member.
+    case changedDeadline(from: Int64)
 }
 
 /// A change of a hash. It is undone in the same encoding and with the same field addresses, which preserves the order

@@ -99,7 +99,7 @@ struct InventoryAnswer {
             let elements = keyspace.elements(at: place)
             add(.length(key, type: type.name, count: elements.count))
             guard type == .set, memberLimit > 0 else { return }
-            elements.forEach(at: 0..<min(elements.count, memberLimit)) { member, _ in
+            elements.forEach(at: elements.positions.prefix(memberLimit)) { member, _ in
                 if member.count <= InventoryQuery.nameByteLimit {
                     add(.member([UInt8](copying: member)))
                 }

@@ -67,6 +67,7 @@ package struct ScriptCallDrawer {
           call('XREADGROUP', 'GROUP', 'g', n + 1, 'COUNT', 9, 'STREAMS', 'stream' .. n, '>')
           call('HEXPIRE', 'hash' .. n, 3600, 'FIELDS', 3, 1, 2, 3)
           call('HPERSIST', 'hash' .. n, 'FIELDS', 1, 1)
+          call('SPEXPIRE', 'set' .. n, 30 * 10 ^ n, 'MEMBERS', 2, 2, 4)
           for i = 7, count do
             local member = i % 2 == 0 and i or ('m'):rep(i % 80) .. i
             if i % 11 ~= 0 then
@@ -149,7 +150,8 @@ package struct ScriptCallDrawer {
         let group = command.group
         let isLexical = command.name.hasSuffix("bylex") || command.name == "zlexcount"
         switch name {
-        case "numkeys", "numfields", "numids", "num-members": return ["\(repeatCount)"]
+        case "numkeys", "numfields", "nummembers", "numids", "num-members":
+            return ["\(repeatCount)"]
         case "cursor", "destination-db", "min-idle-time": return ["0"]
         case "index" where command.name == "select": return ["0"]
         case "pattern": return ["*", "*1*"]

@@ -35,8 +35,9 @@ struct RDBSaver {
             }
             var format = SyncExport.format(for: redisVersion)
             var summary = try export(format)
-            if redisVersion == nil, summary.losses[.fieldTTLs] != nil {
-                format = .redis74
+            if redisVersion == nil, summary.losses[.fieldTTLs] ?? summary.losses[.memberTTLs] != nil
+            {
+                format = summary.losses[.memberTTLs] == nil ? .redis74 : .redis812
                 summary = try export(format)
             }
             if origin.isForeign {
