@@ -47,6 +47,8 @@ def fill(client):
     client.hset("wide", mapping={f"field {number}": "v" * 40 for number in range(5000)})
     client.hset("wide", "large", b"z" * 400_000)
     client.execute_command("HPEXPIREAT", "wide", later, "FIELDS", 2, "field 7", "field 8")
+    client.sadd("tags", *range(300))
+    client.execute_command("SPEXPIREAT", "tags", later, "MEMBERS", 200, *range(200))
     client.execute_command("XGROUP", "CREATE", "stream", "g", 0, "MKSTREAM")
     with client.pipeline(transaction=False) as pipeline:
         for number in range(4000):
@@ -86,6 +88,7 @@ def contents(nodes, database):
             asked = {
                 b"string": [["GET", key]],
                 b"hash": [["HGETALL", key], ["HPEXPIRETIME", key, "FIELDS", 2, "field 7", "field 9"]],
+                b"set": [["SPEXPIRETIME", key, "MEMBERS", 300, *range(300)]],
                 b"stream": [["XRANGE", key, "-", "+"], ["XINFO", "STREAM", key, "FULL", "COUNT", 0],
                             ["STREAM.SCHEDULED", key, "-", "+"], ["STREAM.GET", key]],
             }.get(kind, [])

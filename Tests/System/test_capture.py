@@ -141,6 +141,30 @@ def test_no_event_is_lost_or_repeated_across_a_failover(nodes, client):
     nodes.wait_ready()
 
 
+def test_members_that_expire_keep_their_ttls_through_a_failover(nodes, client):
+    """Fifty clients race for each member, so only one of them may be told that it is new."""
+    capture(client, "EVENTS", "s")
+    leader = leader_of(nodes)
+    follower = leader % 3 + 1
+
+    def claim(_):
+        with contextlib.closing(client_of(nodes, follower)) as writer:
+            return sum(writer.execute_command("SADDEX", "k:seen", "MNX", "EX", 3600, "MEMBERS", 1, number) for number in range(20))
+
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        assert sum(pool.map(claim, range(50))) == 20
+    survivor = client_of(nodes, follower)
+    survivor.execute_command("SPEXPIRE", "k:seen", 1000, "MEMBERS", 19, *range(19))
+    nodes.kill(leader)
+    try:
+        wait_until(lambda: names(survivor)[-1] == ("sexpired", "k:seen"), 60, "the new leader removes the members")
+        assert survivor.smembers("k:seen") == {"19"}
+        assert survivor.execute_command("STTL", "k:seen", "MEMBERS", 1, 19)[0] > 0
+    finally:
+        nodes.restart(leader)
+    nodes.wait_ready()
+
+
 def test_a_group_counts_the_events_that_trimming_cost_it(client):
     capture(client, "MAXLEN", 5, "GROUP", "g")
     client.mset({f"k:{number}": 1 for number in range(3)})

@@ -183,14 +183,14 @@ def test_every_loss_is_reported_and_the_rest_loads(connect, plain, out):
         "HSET hash a 1 b 2", f"HPEXPIREAT hash {LATER} FIELDS 1 a", "XADD late 1-1 n 1", f"XADD late AT {LATER} * n 2",
         "STREAM.SET capped MAXLEN 5", "XADD produced IDMP p 1 * n 1", "XADD odd * n " + "x" * 16_378,
         "STREAM.SET jobs GROUP g ACKWAIT 3600000", "XADD jobs 1-1 n 1", "XREADGROUP GROUP g a STREAMS jobs >",
-        "XNACK jobs g FATAL IDS 1 1-1", "STREAM.REDRIVE jobs", "ACL SETUSER alice")
+        "XNACK jobs g FATAL IDS 1 1-1", "STREAM.REDRIVE jobs", "ACL SETUSER alice", f"SADDEX tags PXAT {LATER} MEMBERS 1 a")
     run(plain, f"CACHE.FILL cached {int(run(plain, 'CACHE.FETCH cached 3600000')[1])} v PX 3600000 STALE 1000")
     plain.pipeline().execute_command("ONCE", "once", "PX", 3_600_000).incr("paid").execute()
     plain.script_load("return 1")
     done = martlet("export", connect, "--out", out, "--quiet", status=65)
     for text, key in {"locks": "lock", "rate limits": "rate", "ONCE": "once", "field TTLs": "hash", "delayed": "late",
                       "retention": "capped", "IDMP": "produced", "exact size": "odd", "work queues": "jobs",
-                      "redriven": "jobs", "stale": "cached"}.items():
+                      "redriven": "jobs", "stale": "cached", "member TTLs": "tags"}.items():
         assert keys_with(text, done) == [key], text
     assert b"alice" in done.stderr and b"1 cached script" in done.stderr
     with server_on(out) as client:
@@ -198,6 +198,18 @@ def test_every_loss_is_reported_and_the_rest_loads(connect, plain, out):
         assert client.hgetall("hash") == plain.hgetall("hash") and client.get("cached") == b"v"
         for key in ("late", "odd", "jobs", "produced"):
             assert client.xrange(key) == plain.xrange(key)
+
+
+def test_member_ttls_survive_an_export_and_a_dump(connect, plain, out):
+    run(plain, "SADD s a b 3", f"SPEXPIREAT s {LATER} MEMBERS 1 a", f"SPEXPIREAT s {LATER + 9} MEMBERS 1 3")
+    payload = plain.dump("s")
+    martlet("export", connect, "--format", "redis-8.12", "--out", out)
+    assert out.read_bytes().startswith(b"REDIS0017")
+    plain.flushall()
+    martlet("import", out, connect)
+    plain.restore("restored", 0, payload)
+    for key in ("s", "restored"):
+        assert run(plain, f"SPEXPIRETIME {key} MEMBERS 3 a b 3") == [LATER, -1, LATER + 9]
 
 
 @pytest.mark.parametrize("form, header", [("redis-7.4", b"REDIS0012"), ("redis-8.8", b"REDIS0014"),

@@ -228,12 +228,18 @@ def test_rare_records_are_imported(target, connect, tmp_path):
 
 
 def test_a_newer_file_is_imported_except_for_the_keys_that_are_named(target, connect, tmp_path):
+    earliest = struct.pack("<q", YEAR_2100)
+    members = b"\x81a\x02\xf4" + struct.pack("<q", YEAR_2100 + 9) + b"\x09\x81b\x02\x00\x01"
     records = [b"\xf2\x07\x02" + string(b"age") + string(b"name"),
                b"\x21" + string(b"bits") + b"\x01" + string(b"roaring"),
+               b"\x23" + string(b"table") + earliest + b"\x02\x0a" + string(b"a") + b"\x00" + string(b"b"),
+               b"\x22" + string(b"packed") + earliest + string(struct.pack("<IH", len(members) + 7, 4) + members + b"\xff"),
                b"\xf1\x20" + string(b"user") + b"\x07" + string(b"41") + string(b"Ann")]
     _, text = martlet("import", rdb_file(tmp_path, b"".join(records)), *connect)
     assert all(part in text for part in ("'bits'", "a compressed bitmap", "exempts 1 key")), text
-    assert target.keys() == [b"user"] and target.hgetall("user") == {b"age": b"41", b"name": b"Ann"}
+    assert target.dbsize() == 3 and target.hgetall("user") == {b"age": b"41", b"name": b"Ann"}
+    for name in ("table", "packed"):
+        assert target.execute_command("SPEXPIRETIME", name, "MEMBERS", 2, "a", "b") == [YEAR_2100 + 9, -1]
 
 
 @pytest.mark.parametrize("record, parts", [

@@ -278,11 +278,13 @@ def test_a_transaction_respects_the_quota_of_other_shards(nodes, client):
 def test_every_type_moves_in_both_directions(nodes, client):
     for number in range(12):
         for line in ("SET {}s v EX 9999", "HSET {}h a 1 b 2", "HEXPIRE {}h 9999 FIELDS 1 a", "RPUSH {}l" + " x" * 300, "SADD {}set 1 a",
+                     "SEXPIRE {}set 9999 MEMBERS 1 a",
                      "ZADD {}z 1 a", "STREAM.SET {}q GROUP g MAXDELIVER 1", "XADD {}q 1 a 1", "XADD {{{}q}}:dead 1 a 1", "LOCK.ACQUIRE {}lock me PX 999999"):
             client.execute_command(*line.format(f"new:{number}").split())
 
     def state():
-        reads = ("GET {}s", "HGETALL {}h", "LLEN {}l", "SMEMBERS {}set", "ZSCORE {}z a", "XINFO GROUPS {}q", "XLEN {{{}q}}:dead", "TYPE {}lock")
+        reads = ("GET {}s", "HGETALL {}h", "LLEN {}l", "SMEMBERS {}set", "ZSCORE {}z a", "XINFO GROUPS {}q", "XLEN {{{}q}}:dead", "TYPE {}lock",
+                 "SEXPIRE {}set 9999 XX MEMBERS 2 a 1")
         return ([client.execute_command(*line.format(f"new:{number}").split()) for number in range(12) for line in reads],
                 {key: client.ttl(key) > 0 for key in client.keys()})
 
