@@ -36,9 +36,12 @@ extension Replicas {
 
     @inline(never)
     private mutating func makeView(of shard: ShardIndex, now: Moment) {
+        let tag = viewAudit.tag(of: turn)
+        // An audit must have no effect: without it, the cached view would have been used.
+        let isAudit = shards[shard].viewTurn == tag
         let isAsleep = shards[shard].raft.isAsleep
-        if !isPolling { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
-        if isAsleep { activate(shard) }
+        if !isPolling, !isAudit { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
+        if isAsleep, !isAudit { activate(shard) }
         let standing = shards[shard].raft.standing(now: now)
         let isSplitting = self.isSplitting(shard)
         let isReadable =
@@ -60,8 +63,7 @@ extension Replicas {
                     && shards[shard].local.audience.awaitsListeners(in: standing.term),
             level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
-        let tag = viewAudit.tag(of: turn)
-        guard shards[shard].viewTurn != tag else {
+        guard !isAudit else {
             return viewAudit.compare(
                 shards[shard].view, with: fresh, of: shards[shard].group, now: now.boot)
         }
