@@ -15,20 +15,23 @@ package struct ChangeCapture {
 
     /// The former values of the keys that may have been removed, sorted by key.
     private var lastValues: [(key: [UInt8], value: CapturedValue)] = []
+    /// The slot of all keys, if they have the same one.
+    private var slot: SlotID?
 
     /// Prepares for a write that is about to run; `nil` if no rule matches any of its keys.
     package init?(
         before request: borrowing Request, _ positions: KeyPositions, _ rule: KeyEventRule,
-        in keyspace: borrowing Keyspace, now: Int64
+        in keyspace: borrowing Keyspace, slot: SlotID?, now: Int64
     ) {
         guard rule.isCaptured else { return nil }
+        self.slot = slot
         var hasMatch = false
         var values: [(key: [UInt8], value: CapturedValue)] = []
         positions.forEachIndex(in: request) { index in
             guard let limit = keyspace.captures.valueByteLimit(for: request[index]) else { return }
             hasMatch = true
             guard limit > 0 else { return }
-            let place = keyspace.locate(request[index], now: now)
+            let place = keyspace.locate(request[index], slot: slot, now: now)
             if place.hasEnded || rule.removesKeys,
                 let value = keyspace.capturedValue(at: place, byteLimit: limit)
             {
@@ -36,7 +39,7 @@ package struct ChangeCapture {
             }
         }
         guard hasMatch else { return nil }
-        keep(values)
+        if !values.isEmpty { keep(values) }
     }
 
     /// For the changes of an expiry step or an eviction.
@@ -82,21 +85,26 @@ package struct ChangeCapture {
             let (key, name) = (event.key, event.name)
             captures.forEachMatch(of: key.span) { item in
                 guard item.rule.eventClasses & event.eventClass.rawValue != 0,
-                    !Self.ignores(event.eventClass, of: key, item, in: keyspace)
+                    !Self.ignores(event.eventClass, of: key.span, item, in: keyspace)
                 else { return }
                 let place = keyspace.locate(item.stream.span, now: now)
                 guard place.isPresent else { return }
                 let stream = keyspace.findStream(at: place)
+                var fields = keyspace.fields(ofEvent: name.utf8.span, key: key.span, in: stream)
                 let limit = item.rule.valueByteLimit
-                let value =
-                    limit > 0
-                    ? value(of: event, in: keyspace, byteCount < room ? limit : 0, now) : nil
-                keyspace.append(
-                    event: name.utf8.span, of: key.span, value: value, byteLimit: limit, to: stream,
-                    now: now)
+                switch limit > 0 ? event.subject : .noValue {
+                case .noValue: break
+                case .lastValue:
+                    byteCount += lastValue(of: key)?.append(to: &fields, byteLimit: limit) ?? 0
+                case .presentValue:
+                    let source = keyspace.locate(key.span, slot: slot, now: now)
+                    guard source.isPresent else { break }
+                    byteCount += keyspace.appendValue(
+                        at: source, to: &fields, byteLimit: byteCount < room ? limit : 0)
+                }
+                keyspace.append(event: fields, to: stream, now: now)
                 count += 1
                 byteCount += Self.eventByteCount + key.count
-                if let value, value.size <= limit { byteCount += value.size }
             }
         }
         return (count, byteCount)
@@ -121,30 +129,20 @@ package struct ChangeCapture {
 
     /// Whether such events concern a capture stream or this rule's dead letters. Consumers would otherwise cause the events that they read.
     private static func ignores(
-        _ classes: EventClasses, of key: [UInt8], _ item: CaptureIndex.Item,
+        _ classes: EventClasses, of key: Span<UInt8>, _ item: borrowing CaptureIndex.Item,
         in keyspace: borrowing Keyspace
     ) -> Bool {
-        if key == item.stream { return true }
+        let stream = item.stream
+        if key.isSame(as: stream.span) { return true }
         guard classes.contains(.stream) || classes.contains(.module) else { return false }
-        return keyspace.captureRule(at: key.span) != nil
-            || Keyspace.deadLetterKey(of: item.stream.span) == key
+        return keyspace.captureRule(at: key) != nil
+            || Keyspace.deadLetterKey(of: stream.span) == [UInt8](copying: key)
     }
 
-    private func value(
-        of event: KeyEvents.Event, in keyspace: borrowing Keyspace, _ byteLimit: Int, _ now: Int64
-    ) -> CapturedValue? {
-        switch event.subject {
-        case .noValue: return nil
-        case .lastValue:
-            let position = lastValues.partitionPoint { $0.key.lexicographicallyPrecedes(event.key) }
-            guard position < lastValues.count, lastValues[position].key == event.key else {
-                return nil
-            }
-            return lastValues[position].value
-        case .presentValue:
-            let place = keyspace.locate(event.key.span, now: now)
-            return place.isPresent ? keyspace.capturedValue(at: place, byteLimit: byteLimit) : nil
-        }
+    private func lastValue(of key: [UInt8]) -> CapturedValue? {
+        let position = lastValues.partitionPoint { $0.key.lexicographicallyPrecedes(key) }
+        return position < lastValues.count && lastValues[position].key == key
+            ? lastValues[position].value : nil
     }
 
     // MARK: Admission
@@ -168,7 +166,7 @@ package struct ChangeCapture {
         var (keyCount, storedSize) = (0, 0)
         positions.forEachIndex(in: request) { index in
             keyCount += 1
-            guard keyspace.captures.wantsValues else { return }
+            guard keyspace.captures.wantsValues, rule.keepsContents else { return }
             storedSize += keyspace.capturedSize(at: keyspace.locate(request[index], now: now))
         }
         let brought = request.bytes.count + 16 * request.count
@@ -182,7 +180,7 @@ package struct ChangeCapture {
         positions.forEachIndex(in: request) { index in
             keyspace.captures.forEachMatch(of: request[index]) { item in
                 guard item.rule.eventClasses & classes.rawValue != 0,
-                    !ignores(classes, of: request.copy(index), item, in: keyspace)
+                    !ignores(classes, of: request[index], item, in: keyspace)
                 else { return }
                 let limit = item.rule.valueByteLimit
                 known += eventByteCount + request[index].count + min(limit, sizes.least)
@@ -220,6 +218,14 @@ extension KeyEventRule {
         case .fieldDeadlines, .setFields: [.hash, .new]
         case .memberDeadlines, .addMembers: [.set, .new]
         case .addEntry, .removeEntries, .destroyGroup: [.stream, .new]
+        }
+    }
+
+    /// Whether the values of its events may include what the keys held before.
+    fileprivate var keepsContents: Bool {
+        switch self {
+        case .set, .deadline: false
+        default: true
         }
     }
 

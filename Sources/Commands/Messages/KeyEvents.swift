@@ -6,6 +6,8 @@ import RESP
 ///
 /// No command knows of events. While somebody listens, its keys are looked at before and after it, ``KeyChanges`` says which
 /// of them it has changed, and the command's ``KeyEventRule`` names what has happened.
+///
+/// One value serves write after write, so that a write of one key allocates nothing.
 package struct KeyEvents {
     package struct Event: Equatable, Sendable {
         package let name: String
@@ -27,43 +29,53 @@ package struct KeyEvents {
     }
 
     private struct Key {
-        let name: [UInt8]
+        var name: [UInt8]
         /// Kept up with the events that are told.
         var before: Facts
         var after = Facts()
         var isChanged = false
     }
 
-    private static let onlyKey = [0]
+    /// The memory of a longer key is not kept for the next write.
+    private static var reusedNameByteLimit: Int { 4096 }
 
-    private let rule: KeyEventRule
-    private let now: Int64
+    private var rule = KeyEventRule.none
+    private var now: Int64 = 0
+    private var slot: SlotID?
     /// Each once, sorted.
     private var keys: [Key] = []
     /// Those of the request, in its order, as indices of ``keys``.
     private var named: [Int] = []
     private var lastKeyIndex = 0
     private var destination = 0
-    private var events: [Event] = []
+    /// The result of ``finish(_:in:)``.
+    package private(set) var events: [Event] = []
 
-    /// Looks at the keys of a write that is about to be done.
-    package init(
-        before request: borrowing Request, _ positions: KeyPositions, _ rule: KeyEventRule,
-        in keyspace: borrowing Keyspace, now: Int64
+    package init() {}
+
+    /// Looks at the keys of a write that is about to be done. ``reset()`` must follow.
+    package mutating func begin(
+        _ request: borrowing Request, _ positions: KeyPositions, _ rule: KeyEventRule,
+        in keyspace: borrowing Keyspace, slot: SlotID?, now: Int64
     ) {
-        (self.rule, self.now) = (rule, now)
+        precondition(events.isEmpty && keys.count <= 1, "the previous write's events are not reset")
+        (self.rule, self.slot, self.now, destination) = (rule, slot, now, 0)
         if case .none = rule { return }
         if let index = positions.onlyIndex(in: request) {
-            let name = request.copy(index)
-            keys = [Key(name: name, before: facts(of: name, in: keyspace))]
-            (named, lastKeyIndex) = (Self.onlyKey, index)
+            if keys.isEmpty { (keys, named) = ([Key(name: [], before: Facts())], [0]) }
+            keys[0].name.removeAll(keepingCapacity: true)
+            keys[0].name.append(copying: request[index])
+            let before = facts(of: request[index], in: keyspace)
+            (keys[0].before, keys[0].after, keys[0].isChanged) = (before, Facts(), false)
+            lastKeyIndex = index
             return
         }
+        keys = []
         let indices = positions.indices(in: request) ?? []
         let names = indices.map { request.copy($0) }
         for name in names.sorted(by: { $0.lexicographicallyPrecedes($1) })
         where name != keys.last?.name {
-            keys.append(Key(name: name, before: facts(of: name, in: keyspace)))
+            keys.append(Key(name: name, before: facts(of: name.span, in: keyspace)))
         }
         named = names.compactMap { position(of: $0) }
         lastKeyIndex = indices.last ?? 0
@@ -72,10 +84,9 @@ package struct KeyEvents {
         }
     }
 
-    /// The events of the write, which has been done. The keyspace's changes are those of that write alone.
-    package consuming func events(
-        after request: borrowing Request, in keyspace: borrowing Keyspace
-    ) -> [Event] {
+    /// Makes the ``events`` of the write, which has been done. The keyspace's changes are those of that write alone.
+    package mutating func finish(_ request: borrowing Request, in keyspace: borrowing Keyspace) {
+        if case .none = rule { return }
         if case .trim = rule, let key = named.first { keys[key].isChanged = true }
         keyspace.changes.forEach { _, key in
             if keys.count == 1 {
@@ -86,13 +97,22 @@ package struct KeyEvents {
             }
         }
         for index in keys.indices where keys[index].isChanged {
-            keys[index].after = facts(of: keys[index].name, in: keyspace)
+            let name = keys[index].name
+            let after = facts(of: name.span, in: keyspace)
+            keys[index].after = after
             if keys[index].before.hasEnded, !keys[index].after.hasEnded {
                 add("expired", .expired, index)
             }
         }
         applyRule(to: request)
-        return events
+    }
+
+    /// Forgets the write, and keeps only the memory that the next one with a single key needs.
+    package mutating func reset() {
+        guard named.count == 1, keys[0].name.count <= Self.reusedNameByteLimit else {
+            return self = KeyEvents()
+        }
+        events.removeAll(keepingCapacity: true)
     }
 
     /// The events of ``Keyspace/expireStep(now:limit:isMemoryFull:)``.
@@ -309,8 +329,8 @@ package struct KeyEvents {
 
     // MARK: Looking
 
-    private func facts(of key: [UInt8], in keyspace: borrowing Keyspace) -> Facts {
-        let place = keyspace.locate(key.span, now: now)
+    private func facts(of key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Facts {
+        let place = keyspace.locate(key, slot: slot, now: now)
         var facts = Facts(isPresent: place.isPresent, hasEnded: place.hasEnded)
         guard place.isPresent else { return facts }
         facts.deadline = place.deadline

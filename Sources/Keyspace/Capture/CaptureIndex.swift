@@ -33,7 +33,8 @@ package struct CaptureIndex: Sendable {
     /// Visits the rules whose prefix `key` has.
     ///
     /// - Complexity: O(log n) for each rule that matches, or shares another beginning with the key.
-    package func forEachMatch(of key: Span<UInt8>, _ visit: (Item) -> Void) {
+    @inline(__always)
+    package func forEachMatch(of key: Span<UInt8>, _ visit: (borrowing Item) -> Void) {
         var (end, length) = (items.count, key.count)
         while end > 0 {
             // A prefix of the key sorts no later than the key.

@@ -64,12 +64,15 @@ package struct CapturedValue: Sendable {
     }
 
     /// Appends `type`, and the value or, if it exceeds `byteLimit`, its size as `omitted`.
-    func append(to entry: inout StreamFields, byteLimit: Int) {
+    ///
+    /// - Returns: The size that was stored.
+    package func append(to entry: inout StreamFields, byteLimit: Int) -> Int {
         let name = type.name
         entry.append("type", name.utf8.span)
         guard size <= byteLimit, size == 0 || !fields.isEmpty else {
             let text = DecimalText(Int64(size))
-            return entry.append("omitted", text.bytes)
+            entry.append("omitted", text.bytes)
+            return 0
         }
         let (bytes, end) = (fields.span, fields.count)
         var offset = 0
@@ -78,6 +81,7 @@ package struct CapturedValue: Sendable {
         {
             entry.append(bytes.extracting(name), bytes.extracting(value))
         }
+        return size
     }
 }
 

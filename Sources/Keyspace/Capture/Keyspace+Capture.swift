@@ -45,6 +45,23 @@ extension Keyspace {
             of: entry, byteLimit: byteLimit, now: place.isPresent ? place.now : .min)
     }
 
+    /// Appends the value of a present key to an event, like ``CapturedValue/append(to:byteLimit:)``.
+    package func appendValue(
+        at place: borrowing Place, to event: inout StreamFields, byteLimit: Int
+    )
+        -> Int
+    {
+        let entry = presentEntry(place)
+        guard entry.type == .string, entry.valueByteCount <= byteLimit else {
+            return CapturedValue(of: entry, byteLimit: byteLimit, now: place.now)
+                .append(to: &event, byteLimit: byteLimit)
+        }
+        let type: StaticString = "string"
+        event.append("type", type.bytes)
+        event.append("value", entry.value)
+        return entry.valueByteCount
+    }
+
     /// Adds to ``KeyChanges/lastValues`` a key that is about to expire, if a rule wants its value.
     ///
     /// - Returns: How many bytes were copied.
@@ -59,26 +76,22 @@ extension Keyspace {
 
     // MARK: Events
 
-    /// Appends an event to a capture stream.
-    ///
-    /// - Parameters:
-    ///   - event: The event's name.
-    ///   - key: The key that it concerns.
-    ///   - value: The key's value, if the event has one.
-    ///   - byteLimit: Up to which size the value is included.
-    ///   - stream: Where the stream is.
-    ///   - now: The time.
-    package mutating func append(
-        event: Span<UInt8>, of key: Span<UInt8>, value: CapturedValue?, byteLimit: Int,
-        to stream: StreamPlace, now: Int64
-    ) {
+    /// The first fields of the next event of a capture stream. Those of a value may follow.
+    package func fields(ofEvent name: Span<UInt8>, key: Span<UInt8>, in stream: StreamPlace)
+        -> StreamFields
+    {
         var fields = StreamFields()
-        fields.append("event", event)
+        fields.append("event", name)
         fields.append("key", key)
         let sequence = DecimalText(self[stream].parts.value.capturedCount + 1)
         fields.append("seq", sequence.bytes)
-        value?.append(to: &fields, byteLimit: byteLimit)
-        self[stream].appendEvent(fields, now: now)
+        return fields
+    }
+
+    /// Appends the next event to a capture stream.
+    package mutating func append(event: consuming StreamFields, to stream: StreamPlace, now: Int64)
+    {
+        self[stream].appendEvent(event, now: now)
     }
 
     /// Removes the rule of the stream at `key`, and tells its consumers so with the event `capture-ended`.
@@ -86,9 +99,8 @@ extension Keyspace {
         guard let rule = captureRule(at: key) else { return }
         let stream = findStream(at: locate(key, now: .min))
         let event: StaticString = "capture-ended"
-        append(
-            event: event.bytes, of: rule.prefix.span, value: nil, byteLimit: 0, to: stream, now: now
-        )
+        let fields = fields(ofEvent: event.bytes, key: rule.prefix.span, in: stream)
+        append(event: fields, to: stream, now: now)
         setCapture(nil, of: stream)
     }
 }

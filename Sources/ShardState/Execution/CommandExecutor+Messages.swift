@@ -141,7 +141,7 @@ extension CommandExecutor {
                 if keyspace.captures.isEmpty { return }
                 capture = ChangeCapture(
                     before: request, table.rows[row].keys, table.heard[row].events, in: keyspace,
-                    now: context.now)
+                    slot: context.slot, now: context.now)
             }
         }
         guard wantsEvents || machine.interest.wantsKeys || capture != nil else {
@@ -150,20 +150,26 @@ extension CommandExecutor {
         let misses = misses(of: row, request, on: machine, context)
         let listener = context.isInScript || machine.transactionUndo != nil ? nil : machine.local
         // What earlier commands of a transaction have changed is kept for those who wait.
-        var earlier = KeyChanges()
-        var events: KeyEvents?
+        var earlier: KeyChanges?
+        let makesEvents = wantsEvents || capture != nil
         machine.withKeyspace(of: database) { keyspace in
-            swap(&earlier, &keyspace.changes)
-            guard wantsEvents || capture != nil else { return }
-            events = KeyEvents(
-                before: request, table.rows[row].keys, table.heard[row].events, in: keyspace,
-                now: context.now)
+            if !keyspace.changes.isEmpty {
+                earlier = exchange(&keyspace.changes, with: KeyChanges())
+            }
+            guard makesEvents else { return }
+            keyEvents.begin(
+                request, table.rows[row].keys, table.heard[row].events, in: keyspace,
+                slot: context.slot, now: context.now)
         }
         defer {
+            if makesEvents { keyEvents.reset() }
             machine.withKeyspace(of: database) { keyspace in
-                earlier.areHeard = machine.hasWaiters
-                if earlier.areHeard { earlier.append(keyspace.changes) }
-                swap(&earlier, &keyspace.changes)
+                if !machine.hasWaiters { keyspace.changes.removeAll() }
+                if var all = earlier.take() {
+                    all.append(keyspace.changes)
+                    keyspace.changes = all
+                }
+                keyspace.changes.areHeard = machine.hasWaiters
             }
         }
         do {
@@ -175,7 +181,8 @@ extension CommandExecutor {
             try machine.write(body, request, isHeard: true, &context, &reply)
         }
         machine.withKeyspace(of: database) { keyspace in
-            let told = events.take()?.events(after: request, in: keyspace) ?? []
+            if makesEvents { keyEvents.finish(request, in: keyspace) }
+            let told = keyEvents.events
             if wantsEvents { tell(told, to: listener, of: machine, in: database) }
             capture?.append(machine.captured(told), to: &keyspace, &context)
             guard machine.interest.wantsKeys else { return }

@@ -33,6 +33,8 @@ package struct CommandExecutor: ~Copyable {
     private let replyByteCount: Int
     /// What the loop's data takes in memory, as it was counted last.
     package var dataByteCount = 0
+    /// Reused by each write that has listeners or is captured.
+    var keyEvents = KeyEvents()
     private let loop: (index: Int, count: Int)
     package let fault: KeyspaceFault?
     package let lua = LuaEngine { name, level in
