@@ -246,6 +246,8 @@ package struct Keyspace: ~Copyable {
                     if entry.type == .hash || entry.type == .set {
                         note(entry.type == .hash ? .fieldEnded : .memberEnded, dueOf: entry)
                         expiredFieldCount += 1
+                        // A member is removed from three trees.
+                        if entry.type == .set { done += 2 }
                     }
                     if isLast { note(.nothingLeft, dueOf: entry) }
                 case .entered(let cost):

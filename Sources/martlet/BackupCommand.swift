@@ -204,7 +204,7 @@ struct RestoreCommand: ParsableCommand {
             valueName: "pattern"))
     var match: [String] = []
 
-    @Flag(help: "Extend the TTLs of keys and hash fields by the backup's age.")
+    @Flag(help: "Extend the TTLs of keys, hash fields and set members by the backup's age.")
     var extendTtls = false
 
     @Flag(

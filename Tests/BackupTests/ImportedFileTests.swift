@@ -64,8 +64,6 @@ import Testing
     /// The types that Redis 8.12 adds.
     private static let foreignValues: [[[UInt8]]] = [
         [[33], text("bitmap"), [9], text("roaring")],
-        [[34], text("tags"), Array(repeating: 1, count: 8), listpack("m", "0")],
-        [[35], text("bans"), Array(repeating: 1, count: 8), [2, 0], text("a"), [1], text("b")],
         [[36], text("limit"), [0x81, 0, 0, 0, 1, 0, 0, 0, 0]],
     ]
 
@@ -188,7 +186,7 @@ import Testing
         #expect(summary.exemptCount == 1)
         #expect(
             summary.leftOut.map { "\($0.count): \($0.reason)" } == [
-                "1: each holds a compressed bitmap", "2: each holds a set with member TTLs",
+                "1: each holds a compressed bitmap",
                 "1: each holds a GCRA rate limit",
             ])
     }

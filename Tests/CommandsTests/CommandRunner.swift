@@ -11,6 +11,8 @@ struct CommandRunner: ~Copyable {
     var version = RESPVersion.two
     /// Writes that a peek has answered.
     private(set) var peekedCount = 0
+    /// What the last command has counted as its work.
+    private(set) var lastWork = 0
     private var lastToken: UInt64 = 0
     var seed: UInt64 = 0
     var level = ApplyLevel.first
@@ -85,7 +87,7 @@ struct CommandRunner: ~Copyable {
         }
         var context = ExecutionContext(now: now, seed: seed, level: level)
         context.shard.lastToken = lastToken
-        defer { lastToken = context.shard.lastToken }
+        defer { (lastToken, lastWork) = (context.shard.lastToken, context.report.work) }
         switch command.body {
         case .read(let body): try body(keyspace, request, &context, &reply)
         case .write(let body, let peek, _, _):

@@ -169,6 +169,26 @@ import Testing
         #expect(byteCount == 0)
     }
 
+    @Test("a few live members are found among many expired ones, at little cost")
+    func mostlyExpired() {
+        var runner = CommandRunner(isWhole: true)
+        runner.level = ApplyLevel.newest
+        let many = (0..<3000).map(String.init).joined(separator: " ")
+        for line in [
+            "SADDEX k PX 10 MEMBERS 3000 \(many)", "SPERSIST k MEMBERS 4 0 1500 1501 2999",
+            "SEXPIRE k 99 MEMBERS 2 7 2000", "SADD live 0 7 1500 1501 2000 2999",
+        ] { _ = runner.run(line) }
+        runner.now += 10
+        for shape in ["SMEMBERS %", "SINTER % %", "SRANDMEMBER % 9", "SRANDMEMBER % -20", "SPOP %"]
+        {
+            let expected = runner.run(shape.replacing("%", with: "live"))
+            let reply = runner.run(shape.replacing("%", with: "k"))
+            #expect(reply == expected)
+        }
+        let work = runner.lastWork
+        #expect(work < 200 * ValueType.set.copiedElementByteCount)
+    }
+
     @Test("a restore that extends TTLs extends those of members", arguments: [1, 300, 40_000])
     func extended(length: Int) throws {
         let long = String(repeating: "m", count: length)

@@ -270,6 +270,7 @@ struct Combination {
         let others = sources.dropFirst().filter { $0.count > 0 }
         let firstElements = keyspace.elements(at: first)
         var rest = firstElements.positions
+        let partCount = firstElements.isMostlyExpired ? rest.count : 512
         // Each member counts once, and again for each look-up after its first. Long ones count for several.
         var passedCount = 0
         if !context.hasElementLimits, !rest.isEmpty {
@@ -277,7 +278,7 @@ struct Combination {
             try context.willDo(commonWork: sources[0].byteCount / rest.count * copiedCount)
         }
         while !rest.isEmpty, members.count < limit {
-            let (start, part) = (members.count, rest.prefix(512))
+            let (start, part) = (members.count, rest.prefix(partCount))
             rest = rest.dropFirst(part.count)
             passedCount += part.count
             members.append(part, of: firstElements) {

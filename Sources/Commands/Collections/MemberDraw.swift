@@ -12,12 +12,12 @@ struct MemberDraw {
     {
         guard elements.hasExpiredMembers else { return }
         let (live, stored) = (elements.count, elements.positions.count)
-        guard count > live / 2 else {
-            try context.willPass(count * (stored / live), of: .set)
-            return
-        }
-        try context.willPass(stored, of: .set)
-        listed = elements.positions.filter { Self.isLive($0, in: elements) }
+        let (tryCount, listingCost) = (
+            min(count, live) * (stored / live), live * Elements.costOfLivePosition
+        )
+        let lists = count > live / 2 || tryCount > listingCost
+        try context.willPass(lists ? listingCost : tryCount, of: .set)
+        if lists { listed = elements.livePositions }
     }
 
     func next(from elements: Elements, _ generator: inout SeededGenerator) -> Int {

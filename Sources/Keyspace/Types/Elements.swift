@@ -69,8 +69,11 @@ package struct Elements: ~Escapable {
         guard let entry else { return }
         let hasScores = type == .sortedSet
         guard entry.isCompact else {
+            if hasExpiredMembers {
+                return forEachLive(of: entry, at: positions, isReversed: isReversed, visit)
+            }
             return entry.collection.elements.forEach(at: positions, isReversed: isReversed) {
-                hides($1) || visit($1, hasScores ? ElementOrder.score(of: $0.high) : 1)
+                visit($1, hasScores ? ElementOrder.score(of: $0.high) : 1)
             }
         }
         let block = ElementBlock(entry)
@@ -212,6 +215,38 @@ package struct Elements: ~Escapable {
     package func storedDeadline(of member: Span<UInt8>) -> Int64 {
         guard let entry, entry.hasMemberDeadlines else { return Entry.noDeadline }
         return entry.collection.deadlines.value.deadline(of: member)
+    }
+
+    /// What finding a member in ``livePositions`` costs, counted in members that are passed one by one.
+    package static var costOfLivePosition: Int { 16 }
+
+    /// Whether so many members have expired that ``livePositions`` is cheaper than passing them all.
+    package var isMostlyExpired: Bool { count * Self.costOfLivePosition < storedCount }
+
+    /// The positions of the members that have not expired, in ascending order.
+    package var livePositions: [Int] {
+        guard let entry, hasExpiredMembers else { return Array(positions) }
+        return entry.collection.deadlines.value.livePositions(
+            in: entry.collection.elements, at: now)
+    }
+
+    @inline(never)
+    private func forEachLive(
+        of entry: Entry, at positions: Range<Int>, isReversed: Bool,
+        _ visit: (Span<UInt8>, Double) -> Bool
+    ) {
+        guard count * Self.costOfLivePosition < positions.count, !isReversed else {
+            return entry.collection.elements.forEach(at: positions, isReversed: isReversed) {
+                hides($1) || visit($1, 1)
+            }
+        }
+        var goesOn = true
+        for position in livePositions where goesOn && positions.contains(position) {
+            entry.collection.elements.forEach(at: position..<position + 1, isReversed: false) {
+                goesOn = visit($1, 1)
+                return goesOn
+            }
+        }
     }
 
     /// Whether a stored member has expired.

@@ -52,7 +52,12 @@ extension Keyspace {
         guard let position = Elements(entry).position(of: member.span) else {
             preconditionFailure("a deadline without a member")
         }
-        cut(position..<position + 1, from: entry)
+        willChange(entry)
+        change(entry) {
+            $0.setDeadline(Self.noDeadline, of: member.span)
+            $0.remove(at: position..<position + 1)
+        }
+        buryCutOff(of: entry)
         return entry.collection.elements.count == 0
     }
 

@@ -52,6 +52,28 @@ struct MemberDeadlines: ~Copyable {
         return isFound ? Self.deadline(in: byMember.payload(at: position)) : Entry.noDeadline
     }
 
+    /// The ascending positions in `members` of those that have not expired at `time`.
+    ///
+    /// - Complexity: O(log² n) for each of them, however many have expired.
+    func livePositions(in members: borrowing BlockTree, at time: Int64) -> [Int] {
+        var live: [Int] = []
+        byTime.forEach(at: count(through: time)..<count, isReversed: false) { _, member in
+            live.append(members.search(ElementOrder.of(member: member), member).position)
+            return true
+        }
+        // Both trees have the same order. So a range has a member without a deadline if it has fewer rows than members.
+        var ranges = [(positions: 0..<members.count, rows: 0..<count)]
+        while let (positions, rows) = ranges.popLast() {
+            if rows.isEmpty { live += positions }
+            if rows.isEmpty || rows.count == positions.count { continue }
+            let middle = positions.lowerBound + positions.count / 2
+            let row = search(members.key(at: middle).high, members.payload(at: middle)).position
+            ranges.append((positions.lowerBound..<middle, rows.lowerBound..<row))
+            ranges.append((middle..<positions.upperBound, row..<rows.upperBound))
+        }
+        return live.sorted()
+    }
+
     private func search(_ order: UInt64, _ member: Span<UInt8>) -> (position: Int, isFound: Bool) {
         let equals = byMember.position(ofOrder: order)..<byMember.position(ofOrder: order + 1)
         return equals.search { Self.member(in: byMember.payload(at: $0)).order(to: member) }
