@@ -31,23 +31,46 @@ __attribute__((noinline)) static void write_long_head(martlet_lua *engine, char 
   martlet_lua_write(engine, line, count + 2);
 }
 
-__attribute__((always_inline)) void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number) {
-  if (number >= 0 && number < 100) {
-    size_t digit_count = number < 10 ? 1 : 2;
-    char *head = extend(engine, digit_count + 3);
-    head[0] = type;
-    head[1] = (char)('0' + (unsigned)number / 10);
-    head[digit_count] = (char)('0' + (unsigned)number % 10);
-    memcpy(head + 1 + digit_count, "\r\n", 2);
-    return;
-  }
-  write_long_head(engine, type, number);
+// The size of a head whose number is below 100.
+static size_t short_head_count(size_t number) { return number < 10 ? 4 : 5; }
+
+static void fill_short_head(char *head, char type, unsigned number) {
+  size_t digit_count = short_head_count(number) - 3;
+  head[0] = type;
+  head[1] = (char)('0' + number / 10);
+  head[digit_count] = (char)('0' + number % 10);
+  memcpy(head + 1 + digit_count, "\r\n", 2);
 }
 
-void martlet_lua_write_bulk(martlet_lua *engine, const char *bytes, size_t count) {
+__attribute__((always_inline)) void martlet_lua_write_head(martlet_lua *engine, char type, int64_t number) {
+  if (number >= 0 && number < 100) {
+    fill_short_head(extend(engine, short_head_count((size_t)number)), type, (unsigned)number);
+  } else {
+    write_long_head(engine, type, number);
+  }
+}
+
+__attribute__((noinline)) static void write_bulk_in_steps(martlet_lua *engine, const char *bytes, size_t count) {
   martlet_lua_write_head(engine, '$', (int64_t)count);
   martlet_lua_write(engine, bytes, count);
   write_text(engine, "\r\n");
+}
+
+_Static_assert(BYTES_PER_UNIT > 5, "a short head and a line's end must cost no work");
+
+// A short string that meets no limit is written in one step. It costs the same work.
+void martlet_lua_write_bulk(martlet_lua *engine, const char *bytes, size_t count) {
+  size_t head_count = short_head_count(count), end = engine->output_count + head_count + count + 2;
+  if (count >= 100 || end > engine->output_peak || end > engine->output_capacity) {
+    write_bulk_in_steps(engine, bytes, count);
+    return;
+  }
+  spend(engine, (int64_t)(count / BYTES_PER_UNIT));
+  char *head = (char *)engine + OUTPUT_OFFSET + engine->output_count;
+  engine->output_count = end;
+  fill_short_head(head, '$', (unsigned)count);
+  memcpy(head + head_count + count, "\r\n", 2);
+  memcpy(head + head_count, bytes, count);
 }
 
 void martlet_lua_write_in_line(martlet_lua *engine, const char *bytes, size_t count) {
