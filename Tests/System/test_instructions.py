@@ -57,7 +57,7 @@ INSTRUCTIONS = {
     "unpipelined follower GET": 25600,
 }
 # With the requests that the last release lacks.
-LIMITS = INSTRUCTIONS | {"captured SET": 18150}
+LIMITS = INSTRUCTIONS | {"captured SET": 13430}
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
 
