@@ -34,20 +34,26 @@ __attribute__((always_inline)) static inline unsigned crc16(const uint8_t *bytes
   return crc;
 }
 
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "a word's lowest byte must come first");
+
 // Where `byte` is first, from `index` on; `count` if nowhere. Passes eight bytes at a time (Warren, Hacker's Delight, 6-1).
 static inline size_t find(uint8_t byte, const uint8_t *bytes, size_t index, size_t count) {
   for (; index + 8 <= count; index += 8) {
     uint64_t word;
     memcpy(&word, bytes + index, 8);
     word ^= 0x0101010101010101u * byte;
-    if ((word - 0x0101010101010101u) & ~word & 0x8080808080808080u) break;
+    uint64_t matches = (word - 0x0101010101010101u) & ~word & 0x8080808080808080u;
+    // A borrow can mark bytes behind the first match, but none before it.
+    if (matches) return index + (size_t)__builtin_ctzll(matches) / 8;
   }
   while (index < count && bytes[index] != byte) index++;
   return index;
 }
 
 static inline martlet_range hashTag(const uint8_t *key, size_t count) {
-  size_t start = find('{', key, 0, count) + 1, end = start < count ? find('}', key, start, count) : count;
+  // Most tags begin their key.
+  size_t start = count > 0 && key[0] == '{' ? 1 : find('{', key, 0, count) + 1;
+  size_t end = start < count ? find('}', key, start, count) : count;
   return end > start && end < count ? (martlet_range){start, end} : (martlet_range){0, count};
 }
 
