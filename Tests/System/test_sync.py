@@ -147,7 +147,7 @@ def test_format_follows_the_configured_version_and_losses_are_logged(nodes, admi
     fetch(port, "--rdb", out)
     assert admin.info()["redis_version"] == "7.4.0" and out.read_bytes().startswith(b"REDIS0010")
     admin.execute_command(*f"HSETEX timed PXAT {LATER} FIELDS 1 f v".split())
-    for version, header in (("7.4.0", b"REDIS0012"), ("8.10.0", b"REDIS0014"), ("7.0.15", b"REDIS0010")):
+    for version, header in (("7.4.0", b"REDIS0012"), ("8.10.0", b"REDIS0014"), ("9.0.0", b"REDIS0014"), ("7.0.15", b"REDIS0010")):
         admin.config_set("redis-version", version)
         fetch(port, "--rdb", out)
         assert out.read_bytes().startswith(header)

@@ -36,7 +36,6 @@ enum SyncExport {
         guard let version else { return .redis70 }
         let numbers = version.split(separator: ".").compactMap { Int($0) }
         if numbers.lexicographicallyPrecedes([7, 4]) { return .redis70 }
-        if numbers.lexicographicallyPrecedes([8, 8]) { return .redis74 }
-        return numbers.lexicographicallyPrecedes([8, 12]) ? .redis88 : .redis812
+        return numbers.lexicographicallyPrecedes([8, 8]) ? .redis74 : .redis88
     }
 }
