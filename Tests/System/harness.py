@@ -17,6 +17,8 @@ import threading
 import time
 import traceback
 
+import settling
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 MARTLET = pathlib.Path(os.environ.get("MARTLET", ROOT / ".build/release/martlet"))
 
@@ -180,8 +182,7 @@ class Suite:
     def run_on_cluster(self, settings=()):
         """Runs every test with the same three nodes, and ends."""
         with cluster(3, settings) as nodes:
-            nodes.wait_ready()
-            nodes.wait_balanced()
+            nodes.hold_leaders()
             self.check_all(nodes)
         self.end()
 
@@ -290,6 +291,36 @@ class LocalCluster:
 
         wait_until(lambda: not missing(), seconds, lambda: f"every node is ready: {missing()}")
 
+    def wait_settled(self, seconds=60):
+        """Until a new cluster is ready and at its feature version, and all nodes name the leaders that the balancer will keep."""
+        loops = [setting.partition("=")[2] for setting in self.settings if setting.startswith("node.loops=")]
+
+        def missing():
+            reports = self._read_all("/topology", json.loads)
+            if not reports or not self._read_all("/readyz", bytes):
+                return "a node is not ready"
+            return settling.unsettled(reports, int(loops[-1]) if loops else 1)
+
+        wait_until(lambda: not missing(), seconds, lambda: f"the cluster settles: {missing()}")
+
+    def wait_reported(self, seconds=30):
+        """Until all running nodes have applied the current metadata epoch, and have each other's current memory and shard sizes.
+
+        Call it after a change of parameters, users, rules or data, and while no client writes."""
+        reports = wait_until(lambda: self._read_all("/topology", json.loads), seconds, "every running node answers")
+        epoch = max(report["cluster"]["epoch"] for report in reports)
+
+        def missing():
+            reports, metrics = self._read_all("/topology", json.loads), self._read_all("/metrics", bytes.decode)
+            return settling.outdated(reports, metrics, epoch) if reports and metrics else "a node doesn't answer"
+
+        wait_until(lambda: not missing(), seconds, lambda: f"all reports are current: {missing()}")
+
+    def _read_all(self, path, decode):
+        """What each running node answers on its admin listener; None unless all answer with status 200."""
+        answers = [admin(node, path) for node in self.nodes if node["state"] == "running"]
+        return [decode(body) for _, body in answers] if all(code == 200 for code, _ in answers) else None
+
     def slots_led_by(self, number):
         """How many slots a node leads, as another one sees it (if there is another)."""
         for other in self.nodes:
@@ -324,12 +355,18 @@ class LocalCluster:
 
 
 @contextlib.contextmanager
-def cluster(nodes=3, settings=()):
+def cluster(nodes=3, settings=(), settled=True):
+    """A new cluster that has settled. With `settled=False`, it is only ready, and its leaders may still move."""
     with folder() as path:
         made = LocalCluster(path / "cluster", nodes, settings)
         try:
             made.start()
+            if settled:
+                made.wait_settled()
             yield made
+            # The data is about to be deleted, and an orderly stop would take seconds to hand over leaderships.
+            for node in made.nodes:
+                made.local("kill", node["number"], check=False)
         finally:
             if made.path.exists():
                 made.local("stop", check=False)

@@ -107,7 +107,8 @@ def test_a_write_fits_as_soon_as_maxmemory_is_raised_even_with_rare_heartbeats()
 
 
 def test_each_of_four_event_loops_leads_a_shard():
-    with harness.cluster(settings=("node.loops=4", "cluster.shards=8", "cluster.join-delay=1s", "journal.segment-size=1mb")) as made:
+    with harness.cluster(settings=("node.loops=4", "cluster.shards=8", "cluster.join-delay=1s", "journal.segment-size=1mb"),
+                         settled=False) as made:
         def leading_loops():
             led = leaders(made.nodes[0])
             return [len({shard % 10000 % 4 for shard in led if led[shard] == node["admin_port"]}) for node in made.nodes]

@@ -251,7 +251,7 @@ def one_node(nodes):
 def first_start(nodes):
     """that there is no cluster in a node's first ten seconds is not listed afterwards as a problem that is over"""
     begin = time.time()
-    with cluster(3) as new:
+    with cluster(3, settled=False) as new:
         new.wait_ready()
         for node in new.nodes:
             early = [problem for problem in json.loads(admin(node, "/history")[1]).get("problems") or []
