@@ -5,6 +5,7 @@ Martlet must pass, less those of the skip file. So a test that vanishes (its blo
 unit ended early) is noticed like one that fails."""
 import collections
 import contextlib
+import copy
 import itertools
 import os
 import re
@@ -108,6 +109,15 @@ class Run:
         if not found and not (self.done and self.status == 0):
             found.append(f"the unit ended early, with status {self.status}")
         return found
+
+
+def without_tags(run):
+    """The run that is expected of the same unit without its hash tags, which mean nothing to a standalone redis-server.
+
+    Only the names of tests change. If removing a tag broke a test, that test would fail on Martlet and be reported."""
+    renamed = copy.copy(run)
+    renamed.passed = collections.Counter(HASH_TAG.sub(r".\1.", name) for name in run.passed.elements())
+    return renamed
 
 
 def judge(ours, theirs, skipped):
@@ -224,14 +234,14 @@ def suite_for(unit, keeps_tags=True):
     if keeps_tags and unit not in NEED_NO_OWN_SERVER and unit not in CHANGES:
         yield fetch()
         return
-    with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as copy:
+    with open(f"{fetch()}/tests/unit/{unit}.tcl") as original, tempfile.NamedTemporaryFile("w") as adapted:
         blocks = itertools.count()
         text = re.sub("external:skip", lambda tag: "external" if next(blocks) in NEED_NO_OWN_SERVER.get(unit, ()) else tag[0],
                       original.read())
         for old, new in CHANGES.get(unit, {}).items():
             assert old in text, old
             text = text.replace(old, new)
-        copy.write(text if keeps_tags else HASH_TAG.sub(r".\1.", text))
-        copy.flush()
-        with suite_with(unit, copy.name) as path:
+        adapted.write(text if keeps_tags else HASH_TAG.sub(r".\1.", text))
+        adapted.flush()
+        with suite_with(unit, adapted.name) as path:
             yield path

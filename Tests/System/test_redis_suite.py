@@ -3,35 +3,35 @@
 on the cluster listener of a node that is alone, and without their hash tags on three nodes that spread every key.
 Tests/RedisSuite/skip.txt says what is left out.
 
-usage: test_redis_suite.py [--long] [--spread] [UNIT...]    (e.g. type/string; default: all, the slowest only with --long)
+usage: test_redis_suite.py [--spread] [UNIT...]    (e.g. type/string; default: all of Tests/RedisSuite/units.txt)
 
-  --spread  only with spread keys. That setup runs a few quick units, unless others are named or --long is given.
+  --spread  only with spread keys
 """
 import contextlib
+import functools
 import subprocess
 import sys
 
 from followers import follower_port, forwards
-from harness import CALM, LONG, MARTLET, LocalCluster, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
-from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit, suite_for
+from harness import CALM, MARTLET, LocalCluster, RawClient, Suite, cluster, redis_cluster_node, redis_server, wait_until
+from redis_suite import FOLDER, Skips, check_judge, fetch, judge, run_unit, suite_for, without_tags
 
 suite = Suite("redis_suite")
 
-# protocol is the first, since some of the others leave limits as they changed them.
-UNITS = ["protocol", "type/string", "type/incr", "type/hash", "type/stream", "type/stream-cgroups",
-         "type/list", "type/list-3", "type/set", "type/zset", "sort", "bitops", "bitfield", "hyperloglog", "geo", "dump",
-         "expire", "keyspace", "scan", "multi", "info-command", "quit", "type/list-2", "latency-monitor", "info",
-         "querybuf", "pause", "scripting", "functions", "pubsub", "pubsubshard", "tracking", "introspection",
-         "introspection-2", "obuf-limits", "lazyfree", "maxmemory", "slowlog"]
-# Nearly all of their time goes into random trials or waiting, of which test_collections.py and its like have shorter ones.
-SLOWEST = ["type/list-2", "type/list-3", "bitops", "hyperloglog", "geo", "introspection-2", "obuf-limits", "type/zset", "type/set", "type/stream",
-           "sort", "scan", "maxmemory"]
-QUICK_SPREAD = ["keyspace", "multi"]
+UNITS = [unit for line in (FOLDER / "units.txt").read_text().splitlines() for unit in line.partition("#")[0].split()]
 # This unit expects used_memory to follow each write within 4 KB, and a follower applies a write after its acknowledgment.
 # So it gets a node that forwards nothing.
 ON_LEADER = ["maxmemory"]
 # The units send hundreds of thousands of writes, one at a time.
 PERIODIC = "durability=periodic"
+
+
+@functools.cache
+def reference_run(unit, port, *flags):
+    """redis-server's run of a unit, with its hash tags."""
+    prepare(port, unit)
+    with suite_for(unit) as folder:
+        return run_unit(folder, unit, port, flags)
 
 
 class Setup:
@@ -48,12 +48,15 @@ class Setup:
 
     def check(self, unit, skips):
         skipped = skips.names.get(unit, []) + skips.names.get(f"{self.name}:{unit}", [])
-        for port in (self.redis_port, *(nodes.nodes[0]["cluster_port"] for nodes in self.clusters())):
-            prepare(port, unit)
-        with suite_for(unit, keeps_tags=self.name != "spread") as folder:
-            theirs = run_unit(folder, unit, self.redis_port, self.flags(unit))
-            self.passed[unit] = theirs.passed
-            assert not self.hangs, "an earlier unit hung on this listener"
+        keeps_tags = self.name != "spread"
+        theirs = reference_run(unit, self.redis_port, *self.flags(unit))
+        if not keeps_tags:
+            theirs = without_tags(theirs)
+        self.passed[unit] = theirs.passed
+        assert not self.hangs, "an earlier unit hung on this listener"
+        for nodes in self.clusters():
+            prepare(nodes.nodes[0]["cluster_port"], unit)
+        with suite_for(unit, keeps_tags) as folder:
             ours, problems = self.run(folder, unit, skipped)
         self.hangs = ours.timed_out
         problems += judge(ours, theirs, skipped) + [
@@ -139,8 +142,7 @@ def wait_until_empty(port):
 def main(arguments):
     named = [word for word in arguments if word not in ("--long", "--spread")]
     is_only_spread = "--spread" in arguments
-    spread_units = named or (UNITS if LONG else QUICK_SPREAD)
-    chosen = spread_units if is_only_spread else named or [unit for unit in UNITS if LONG or unit not in SLOWEST]
+    chosen = named or UNITS
     if not set(chosen) <= set(UNITS):
         sys.exit(__doc__)
     check_judge()
@@ -155,13 +157,14 @@ def main(arguments):
             return started
 
         three, one = start_clusters()
-        setups = [Spread(three, stack.enter_context(redis_server())[0], one)]
+        redis_port = stack.enter_context(redis_server())[0]
+        setups = [Spread(three, redis_port, one)]
         if not is_only_spread:
             three, one = start_clusters()
-            setups += [Plain(three, stack.enter_context(redis_server())[0], one), Cluster(one, stack.enter_context(redis_cluster_node()))]
+            setups += [Plain(three, redis_port, one), Cluster(one, stack.enter_context(redis_cluster_node()))]
 
         for setup in setups:
-            for unit in spread_units if setup.name == "spread" else chosen:
+            for unit in chosen:
                 # In cluster mode redis-server itself fails in this unit.
                 if (setup.name, unit) == ("cluster", "obuf-limits"):
                     continue

@@ -4,7 +4,7 @@ unit of our own (Tests/RedisSuite/selftest.tcl) against redis-server."""
 import contextlib
 
 from harness import Suite, redis_server
-from redis_suite import FOLDER, Run, Skips, judge, run_unit, suite_with
+from redis_suite import FOLDER, Run, Skips, judge, run_unit, suite_with, without_tags
 
 suite = Suite("redis_suite_runner")
 
@@ -98,6 +98,18 @@ def failing_judge(unit):
                for problem in judge(unit.good, failing, []))
     nothing = unit.run("nothing", list(unit.good.passed))
     assert "passes no test" in only(judge(nothing, nothing, []))
+
+
+@suite.test
+def removed_tags(unit):
+    """a run with hash tags judges a run without them, and still finds a missing test"""
+    def run(*names):
+        return Run("".join(f"[ok]: {name} (1 ms)\n" for name in names) + "[1/1 done]: unit/u (0 seconds)\n", 0)
+
+    tagged = run("COPY a{t}", "COPY a{t}", "GET")
+    assert judge(run("COPY a.t.", "COPY a.t.", "GET"), without_tags(tagged), []) == []
+    assert only(judge(run("COPY a.t.", "GET"), without_tags(tagged), [])) == "passed 1 of 2 times: COPY a.t."
+    assert tagged.passed["COPY a{t}"] == 2
 
 
 @suite.test
