@@ -78,7 +78,7 @@ def test_ci_forbids_skips_only_beside_the_shared_files(tmp_path, has_shared):
     (clone / "tools/test").chmod(0o755)
     if has_shared:
         (tmp_path / "shared").mkdir()
-    assert subprocess.check_output([clone / ".ci/run"], text=True).split() == ["--all", "--lint", *["--no-skips"] * has_shared]
+    assert subprocess.check_output([clone / ".ci/run"], text=True).split() == ["--ci", *["--no-skips"] * has_shared]
 
 
 def test_failed_prerequisite_stops_only_its_dependents(tmp_path):
@@ -104,10 +104,41 @@ def test_slots_and_priorities(tmp_path):
     assert (logs["a"][0], logs["b"][0], logs["idle"][-1]) == ("11000-13500", "13500-16000", "19")
 
 
+@pytest.mark.parametrize("status", ["true", "false"])
+def test_later_job_waits_without_holding_up_others(tmp_path, status):
+    build = Job("build", [status])
+    unit = Job("unit", ["true"], needs=[build])
+    late, other = Job("late", ["true"], mode=Mode.EXCLUSIVE, after=[unit, Job("not selected", ["true"])]), Job("other", ["true"])
+    ended = []
+    Scheduler([build, late, unit, other], 1, tmp_path, lambda job, _: ended.append(job)).run()
+    assert ended == ([build, unit, late, other] if status == "true" else [build, late, other])
+
+
+def test_jobs_get_their_own_network(tmp_path):
+    if subprocess.run(["unshare", "--net", "ip", "link", "set", "lo", "up"], capture_output=True).returncode:
+        pytest.skip("needs the right to create a network namespace")
+    program = ("import os, socket; server = socket.create_server(('127.0.0.1', 0)); socket.create_connection(server.getsockname());"
+               "print(os.readlink('/proc/self/ns/net'))")
+    jobs = [Job(name, [sys.executable, "-c", program], uses_network=name == "host") for name in ("host", "private")]
+    assert not any(outcome.result.failures for outcome in Scheduler(jobs, 2, tmp_path).run().values())
+    host, private = ((tmp_path / f"{job.name}.log").read_text().strip() for job in jobs)
+    assert host == os.readlink("/proc/self/ns/net") != private
+
+
+@pytest.mark.parametrize("capability", ["sys_admin", "net_admin"])
+def test_jobs_share_the_network_where_a_namespace_is_not_permitted(capability):
+    drop = ["setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}"] * (os.geteuid() == 0)
+    found = subprocess.check_output([*drop, sys.executable, ROOT / "tools/lib/testing/supervisor.py", "normal", "private",
+                                     "readlink", "/proc/self/ns/net"], text=True)
+    assert found.strip() == os.readlink("/proc/self/ns/net")
+
+
 def test_each_file_is_in_exactly_one_tier():
     def jobs(*options):
         return set(subprocess.check_output([ROOT / "tools/test", "--list", *options], text=True).splitlines())
 
     default, extended = jobs(), jobs("--extended")
-    assert default & extended == {"build", "setup"}
-    assert default | extended == jobs("--all") >= {path.name for path in (ROOT / "Tests/System").glob("test_*.py")}
+    assert default & extended == {"build", "build testkit", "calibration", "setup"}
+    # The extended tier's first batch includes the default seeds.
+    assert (default | extended) - {"seeds 1..20"} == jobs("--all")
+    assert {name.split()[0] for name in jobs("--all")} >= {path.name for path in (ROOT / "Tests/System").glob("test_*.py")}

@@ -1,1 +1,1 @@
-"""The test runner behind tools/test and Tests/System/run."""
+"""The test runner behind tools/test, tools/dev-test and Tests/System/run."""

@@ -48,6 +48,12 @@ class Job:
     streams: bool = False
     # Exit statuses that don't by themselves mean failure.
     good_statuses: Sequence[int] = (0,)
+    # Jobs that go first if they are part of the run. Unlike `needs`, they don't have to pass.
+    after: Sequence["Job"] = ()
+    # Whether the job needs the machine's network. Other jobs get their own network namespace where that is permitted.
+    uses_network: bool = False
+    # Whether the job reuses the products of earlier runs, so that its CPU time says nothing about its cost.
+    is_incremental: bool = False
 
 
 @dataclasses.dataclass
@@ -74,7 +80,7 @@ class Process:
         with path.open("wb") as log:
             self._process = subprocess.Popen(
                 [sys.executable, pathlib.Path(__file__).with_name("supervisor.py"),
-                 "idle" if job.mode is Mode.IDLE else "normal", *job.command],
+                 "idle" if job.mode is Mode.IDLE else "normal", "host" if job.uses_network else "private", *job.command],
                 cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         self._log = path.open(errors="replace")
 
@@ -124,10 +130,12 @@ class Process:
 class Scheduler:
     """Starts jobs in their order, as soon as their prerequisites have passed and a slot is free."""
 
-    def __init__(self, jobs: Sequence[Job], slots: int, logs: pathlib.Path) -> None:
+    def __init__(self, jobs: Sequence[Job], slots: int, logs: pathlib.Path,
+                 on_outcome: Callable[[Job, Outcome], None] = lambda *_: None) -> None:
         width = PORT_COUNT // max(slots, DEFAULT_SLOTS) // 100 * 100
         self._slots = [range(first, first + width) for first in range(FIRST_PORT, FIRST_PORT + slots * width, width)]
         self._logs = logs
+        self._on_outcome = on_outcome
         self._waiting = list(jobs)
         self._running: list[Process] = []
         self._outcomes: dict[Job, Outcome] = {}
@@ -135,6 +143,11 @@ class Scheduler:
 
     def cancel(self) -> None:
         self._is_cancelled = True
+
+    def cancel_on_signals(self) -> None:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) != signal.SIG_IGN:
+                signal.signal(number, lambda *_: self.cancel())
 
     def run(self) -> dict[Job, Outcome]:
         """The outcomes of the jobs that ran."""
@@ -153,16 +166,26 @@ class Scheduler:
                     if outcome := process.poll():
                         self._running.remove(process)
                         self._outcomes[process.job] = outcome
+                        self._on_outcome(process.job, outcome)
                         has_freed_slot = True
         finally:
             for process in self._running:
                 process.interrupt()
 
+    def _is_pending(self, job: Job) -> bool:
+        """Whether the job is running or can still start."""
+        if job in self._waiting:
+            return all(self._has_passed(need) or self._is_pending(need) for need in job.needs)
+        return any(process.job is job for process in self._running)
+
+    def _has_passed(self, job: Job) -> bool:
+        return job in self._outcomes and not self._outcomes[job].result.failures
+
     def _start_ready_jobs(self) -> None:
         # Later jobs don't overtake an exclusive one, or it would have to wait for all of them.
         is_reserved = any(process.job.mode is Mode.EXCLUSIVE for process in self._running)
         for job in list(self._waiting):
-            if not all(need in self._outcomes and not self._outcomes[need].result.failures for need in job.needs):
+            if not all(map(self._has_passed, job.needs)) or any(map(self._is_pending, job.after)):
                 continue
             free = [ports for ports in self._slots if all(process.ports != ports for process in self._running)]
             if job.mode is Mode.IDLE:
@@ -175,9 +198,9 @@ class Scheduler:
                 self._running.append(Process(job, None if job.mode is Mode.IDLE else free[0], self._logs))
 
 
-def report(jobs: Sequence[Job], outcomes: dict[Job, Outcome], allows_skips: bool) -> int:
+def report(jobs: Sequence[Job], outcomes: dict[Job, Outcome], allows_skips: bool, more_failures: Sequence[str] = ()) -> int:
     """Prints times, skips, failures and the line of counts; returns the exit status."""
-    total = Result()
+    total = Result(failures=list(more_failures))
     begin = min((outcome.started for outcome in outcomes.values()), default=time.monotonic())
     print("\n start   wall    CPU  (seconds)")
     for job, outcome in sorted(outcomes.items(), key=lambda item: item[1].started):
@@ -203,7 +226,5 @@ def report(jobs: Sequence[Job], outcomes: dict[Job, Outcome], allows_skips: bool
 def run(jobs: Sequence[Job], slots: int, logs: pathlib.Path, allows_skips: bool) -> int:
     """Runs the jobs as this program's main task; returns the exit status."""
     scheduler = Scheduler(jobs, slots, logs)
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, lambda *_: scheduler.cancel())
+    scheduler.cancel_on_signals()
     return report(jobs, scheduler.run(), allows_skips)

@@ -1,16 +1,22 @@
 """Runs one job and reaps its detached servers, so that their CPU time counts as the job's.
 
-usage: supervisor.py normal|idle COMMAND...    (as the leader of a new session)
+usage: supervisor.py normal|idle host|private COMMAND...    (as the leader of a new session)
 """
 import contextlib
 import ctypes
+import fcntl
 import os
 import pathlib
 import signal
+import socket
+import struct
 import subprocess
 import sys
 
 PR_SET_CHILD_SUBREAPER = 36
+CAP_NET_ADMIN = 12
+CLONE_NEWNET = 0x40000000
+SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 
 
 def lower_priority() -> None:
@@ -22,7 +28,20 @@ def lower_priority() -> None:
         pathlib.Path("/proc/self/autogroup").write_text("19")
 
 
-def main(priority: str, *command: str) -> int:
+def isolate_network() -> None:
+    """Enters a new network namespace with only a loopback interface, if that is permitted.
+
+    A user namespace would permit it to every user, but tests would then see uid 0 without root's rights."""
+    # Creating the namespace and configuring it take different capabilities, and a container may grant only the first.
+    capabilities = pathlib.Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0]
+    if int(capabilities, 16) >> CAP_NET_ADMIN & 1 and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        with socket.socket() as control:
+            fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+
+
+def main(priority: str, network: str, *command: str) -> int:
+    if network == "private":
+        isolate_network()
     if priority == "idle":
         lower_priority()
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)

@@ -1,0 +1,85 @@
+"""Selects the checks of one CI run: the fixed ones, the changed ones and a slice of the rest, within a limit of CPU time."""
+import dataclasses
+import pathlib
+import random
+import subprocess
+from collections.abc import Collection, Mapping, Sequence
+
+from .catalog import Catalog, Check, Tier
+from .scheduler import Mode
+
+SLICE_COUNT = 6
+# For a whole run with its builds, by the table of costs.
+LIMIT_CPU_SECONDS = 4500
+# Without a named base, the change consists of the commits of this period before HEAD's.
+CHANGE_SECONDS = 3 * 3600
+
+
+@dataclasses.dataclass
+class Plan:
+    checks: list[Check]
+    # The changed checks and those of the slice that did not fit into the limit.
+    omitted: list[Check]
+
+
+def git(root: pathlib.Path, *arguments: str) -> str:
+    """The command's output; empty if it fails."""
+    done = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True)
+    return "" if done.returncode else done.stdout.strip()
+
+
+def commit_count(root: pathlib.Path) -> int:
+    return int(git(root, "rev-list", "--count", "HEAD") or 0)
+
+
+def changed_paths(root: pathlib.Path, named_base: str) -> list[str]:
+    """The files that differ from the base, committed or not. Without any base, as in a shallow clone, all files do."""
+    base = named_base and git(root, "merge-base", named_base, "HEAD")
+    if not base:
+        start = int(git(root, "log", "-1", "--format=%ct") or 0) - CHANGE_SECONDS
+        base = git(root, "rev-list", "-1", "--first-parent", f"--min-age={start}", "HEAD")
+    tracked = git(root, "diff", "--name-only", "--no-renames", base, "--") if base else git(root, "ls-files")
+    return [*tracked.splitlines(), *git(root, "ls-files", "--others", "--exclude-standard").splitlines()]
+
+
+def fixed(catalog: Catalog) -> list[Check]:
+    return [check for check in catalog.checks if check.tier is Tier.DEFAULT or check.is_gate]
+
+
+def slices(catalog: Catalog, costs: Mapping[str, float], count: int = SLICE_COUNT) -> list[list[Check]]:
+    """Divides the other checks into slices of about equal cost.
+
+    Exclusive checks are dealt first, so that no slice gets many: they take the most wall time."""
+    result: list[list[Check]] = [[] for _ in range(count)]
+    rotating = [check for check in catalog.checks if check.tier is Tier.EXTENDED and not check.is_gate]
+    rotating.sort(key=lambda check: (check.job.mode is not Mode.EXCLUSIVE, -costs.get(check.job.name, 0), check.job.name))
+    for check in rotating:
+        min(result, key=lambda checks: sum(costs.get(each.job.name, 0) for each in checks)).append(check)
+    return result
+
+
+def total_cost(catalog: Catalog, checks: Sequence[Check], costs: Mapping[str, float]) -> float:
+    return sum(costs.get(job.name, 0) for job in catalog.jobs(checks, costs))
+
+
+def plan(catalog: Catalog, costs: Mapping[str, float], one_slice: Sequence[Check], changed: Collection[str], seed: int,
+         limit: float = LIMIT_CPU_SECONDS) -> Plan:
+    """Adds to the fixed checks whatever fits: the slice's costliest check, changed checks from the cheapest, the rest of the slice.
+
+    Changes thus displace parts of the slice, but no part every time: its costliest check would rarely fit behind them,
+    and `seed` shuffles the others."""
+    def cost(check: Check) -> float:
+        return costs.get(check.job.name, 0)
+
+    def has_changed(check: Check) -> bool:
+        return any(f"{path}/".startswith(f"{declared}/") for declared in check.paths for path in changed)
+
+    by_cost = sorted(one_slice, key=cost)
+    rest = by_cost[:-1]
+    random.Random(seed).shuffle(rest)
+    result = Plan(fixed(catalog), [])
+    for check in dict.fromkeys([*by_cost[-1:], *sorted(filter(has_changed, catalog.checks), key=cost), *rest]):
+        if check not in result.checks:
+            fits = total_cost(catalog, [*result.checks, check], costs) <= limit
+            (result.checks if fits else result.omitted).append(check)
+    return result
