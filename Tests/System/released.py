@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The released programs, and what each has written: a data directory and a backup, in releases/COMMIT.tar.xz.
 From feature version 14 on, the archive also has a data directory whose WAL holds observing_scripts.py.
+From 15 on, it has the data of that feature version too: see `fill_level_15`.
 
 usage: released.py COMMIT    makes that archive
 """
@@ -10,11 +11,13 @@ import functools
 import json
 import lzma
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
 import tarfile
 import tempfile
+import unittest.mock
 
 import redis
 
@@ -22,10 +25,14 @@ import observing_scripts
 from harness import LONG, ROOT, Skip, admin, end_process, free_base_port, wait_until
 
 # The apply level of each release, by its commit.
-RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14}
+RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14, "3b352e21": 15}
 WITH_SCRIPT_LOG = [release for release, level in RELEASES.items() if level >= 14]
 # No snapshot may replace the entries that are to be replayed.
 SCRIPT_LOG_OPTIONS = ("--cluster.shards=1", "--journal.segment-size=1mb", "--journal.snapshot-after=1024gb")
+# `fill` writes enough for snapshots with these.
+SNAPSHOT_OPTIONS = ("--journal.segment-size=1mb", "--journal.snapshot-after=1mb")
+# From feature version 15 on, only the strings that a script retains count toward its memory limit.
+RETENTION = "local piece, held = string.rep('x', 32768), {} for i = 1, ARGV[1] do held[i] = piece .. i local garbage = piece .. -i end"
 # In 2100: nothing may expire before somebody looks at it.
 LATER = 4_102_444_800_000
 
@@ -115,6 +122,41 @@ def fill(client, level):
     client.config_set("slowlog-max-len", 77)
 
 
+def fill_level_15(client):
+    """JSON documents, a search index, set member TTLs, a fair queue and a capture rule, in a database that `contents` doesn't read."""
+    client.execute_command("SELECT", 5)
+    client.execute_command("FT.CREATE", "index", "ON", "JSON", "PREFIX", 1, "document:", "SCHEMA", "$.user", "AS", "user", "TAG")
+    client.execute_command("STREAM.SET", "captured", "CAPTURE", "watched:", "VALUES", 100)
+    client.set("watched:1", "value")
+    for count in (3, 3000):
+        client.execute_command("JSON.SET", f"document:{count}", "$", json.dumps({"user": f"user{count}", "items": list(range(count))}))
+        client.execute_command("JSON.ARRAPPEND", f"document:{count}", "$.items", '{"last":0.5}')
+    client.sadd("members", "lasting")
+    client.execute_command("SADDEX", "members", "PXAT", LATER, "MEMBERS", 1, "expiring")
+    client.execute_command("STREAM.SET", "fair", "GROUP", "w", "FAIR", "tenant")
+    for number, tenant in enumerate("aab", 1):
+        client.xadd("fair", {"tenant": tenant}, id=f"{number}-0")
+    client.execute_command("SELECT", 0)
+
+
+def check_level_15(client):
+    """Checks the data of `fill_level_15`, and that its index, rule and queue still work. This consumes the queue."""
+    client.execute_command("SELECT", 5)
+    for count in (3, 3000):
+        document = {"user": f"user{count}", "items": [*range(count), {"last": 0.5}]}
+        assert json.loads(client.execute_command("JSON.GET", f"document:{count}")) == document
+    found = client.execute_command("FT.SEARCH", "index", "@user:{user3}", "NOCONTENT")
+    assert re.findall(r"document:\d+", str(found)) == ["document:3"], found
+    assert client.execute_command("SPEXPIRETIME", "members", "MEMBERS", 2, "lasting", "expiring") == [-1, LATER]
+    client.set("watched:2", "value")
+    assert [fields["key"] for _, fields in client.xrange("captured")] == ["watched:1", "watched:2"]
+    # Without FAIR, the entry of b would come last.
+    for tenant in "baa":
+        [(_, [(_, fields)])] = client.xreadgroup("w", "worker", {"fair": ">"}, count=1)
+        assert fields == {"tenant": tenant}, fields
+    client.execute_command("SELECT", 0)
+
+
 def contents(client):
     """All that lasts of what `fill` has written, for JSON."""
     found = {}
@@ -143,11 +185,17 @@ def contents(client):
     return json.loads(json.dumps(found))
 
 
-def make_script_log(program, place):
+def approach_limits(client, level):
+    """`observing_scripts.approach_limits`, with a script that reaches the memory limit at this feature version."""
+    with unittest.mock.patch.object(observing_scripts, "CONCATENATION", RETENTION if level >= 15 else observing_scripts.CONCATENATION):
+        observing_scripts.approach_limits(client)
+
+
+def make_script_log(program, level, place):
     with server(program, place / "scripts", *SCRIPT_LOG_OPTIONS, f"--{observing_scripts.SMALLEST_MEMORY_LIMIT}") as (client, _):
         observing_scripts.load_functions(client)
         observing_scripts.observe(client)
-        observing_scripts.approach_limits(client)
+        approach_limits(client, level)
         (place / "scripts.json").write_text(json.dumps(contents(client)))
 
 
@@ -156,13 +204,14 @@ def make(release):
     with tempfile.TemporaryDirectory() as place:
         place = pathlib.Path(place)
         data = place / "data"
-        options = ("--journal.segment-size=1mb", "--journal.snapshot-after=1mb")
-        with server(program, data, *options) as (client, address):
+        with server(program, data, *SNAPSHOT_OPTIONS) as (client, address):
+            if RELEASES[release] >= 15:
+                fill_level_15(client)
             fill(client, RELEASES[release])
             subprocess.run([program, "backup", "--connect", address, "--out", place / "backup"], check=True)
             (place / "contents.json").write_text(json.dumps(contents(client)))
         if release in WITH_SCRIPT_LOG:
-            make_script_log(program, place)
+            make_script_log(program, RELEASES[release], place)
         archive.parent.mkdir(exist_ok=True)
         with tarfile.open(archive, "w:xz") as file:
             for path in sorted(place.iterdir()):

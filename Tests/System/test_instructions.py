@@ -15,6 +15,7 @@ import itertools
 import json
 import os
 import pathlib
+import platform
 import re
 import struct
 import subprocess
@@ -39,7 +40,7 @@ INSTRUCTIONS = {
     "MULTI": 5115,
     "EVALSHA": 18670,  # runs of one program differ by up to 200
     "unlock script": 12140,
-    "XADD DELAY": 7750,  # runs of one program differ by up to 4 %
+    "XADD DELAY": 7700,  # runs of one program differ by up to 4 %
     "work queue": 8600,
     "blocked BRPOP": 11240,
     "standalone SET": 3275,
@@ -54,48 +55,51 @@ INSTRUCTIONS = {
     "unpipelined GET": 8300,
     "replicated SET": 4385,
     "follower of a replicated SET": 3020,
-    "follower GET": 2810,
+    "follower GET": 2800,
     "unpipelined follower GET": 25600,
-}
-# With the requests that the last release lacks.
-LIMITS = INSTRUCTIONS | {
     "captured SET": 12600,
     "SET of 1 KB": 10050,
     "GET of 1 KB": 1900,
     "JSON.SET of 1 KB": 17200,
-    "JSON.GET of 1 KB": 2070,
+    "JSON.GET of 1 KB": 2040,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
 
-# The counts that this file prints with the last release in MARTLET.
-RELEASE = "8fb30331"
+# The counts that this file prints with the last release in MARTLET: its release build, because the packages have no symbols.
+# A request that the release lacks has no row.
+RELEASE = "3b352e21"
 AT_RELEASE = {
-    "SET": 3161,
-    "GET": 1697,
-    "INCR": 3331,
-    "HSET": 3764,
-    "XADD": 6498,
-    "MULTI": 5075,
-    "EVALSHA": 18327,
-    "unlock script": 11953,
-    "XADD DELAY": 7520,
-    "work queue": 8544,
-    "blocked BRPOP": 11167,
-    "standalone SET": 3237,
-    "forwarded SET": 2474,
-    "forwarded GET": 2271,
-    "leader of a forwarded SET": 5028,
-    "leader of a forwarded GET": 2423,
-    "proxied GET": 2303,
-    "forwarded numbered GET": 2147,
-    "leader of a forwarded numbered GET": 2485,
-    "unpipelined SET": 22028,
-    "unpipelined GET": 8042,
-    "replicated SET": 4345,
-    "follower of a replicated SET": 2977,
-    "follower GET": 2743,
-    "unpipelined follower GET": 25757,
+    "SET": 3120,
+    "GET": 1683,
+    "INCR": 3279,
+    "HSET": 3670,
+    "XADD": 6338,
+    "MULTI": 5066,
+    "EVALSHA": 18603,
+    "unlock script": 12141,
+    "XADD DELAY": 7335,
+    "work queue": 8608,
+    "blocked BRPOP": 11256,
+    "standalone SET": 3273,
+    "forwarded SET": 2433,
+    "forwarded GET": 2237,
+    "leader of a forwarded SET": 5061,
+    "leader of a forwarded GET": 2436,
+    "proxied GET": 2256,
+    "forwarded numbered GET": 2125,
+    "leader of a forwarded numbered GET": 2491,
+    "unpipelined SET": 22662,
+    "unpipelined GET": 8289,
+    "replicated SET": 4328,
+    "follower of a replicated SET": 3019,
+    "follower GET": 2674,
+    "unpipelined follower GET": 25141,
+    "captured SET": 12454,
+    "SET of 1 KB": 9937,
+    "GET of 1 KB": 1841,
+    "JSON.SET of 1 KB": 16983,
+    "JSON.GET of 1 KB": 1949,
 }
 # By how much INSTRUCTIONS may exceed AT_RELEASE, so that small increases can't add up.
 DRIFT = 0.05
@@ -301,7 +305,7 @@ def check_batches(node: Node, name: str, run_batch: Callable[[], None], requests
 
 def compare(name: str, rounds: list[tuple[int, pathlib.Path]], requests: int) -> None:
     least, file = min(rounds)
-    found, allowed = round(least / requests), LIMITS[name]
+    found, allowed = round(least / requests), INSTRUCTIONS[name]
     shown = ", ".join(f"{count / requests:.0f}" for count, _ in rounds)
     print(f"       {name}: {found} instructions a request, {allowed} in the table; rounds: {shown}")
     assert found > allowed / 2, f"{name}: {found} instructions a request are too few: valgrind doesn't see them all"
@@ -339,7 +343,7 @@ def select_database(client: RawClient, is_led_here: bool) -> None:
 def drift(_: Servers) -> None:
     """no limit has drifted far from the last release"""
     assert RELEASE == list(RELEASES)[-1], "AT_RELEASE is not from the last release"
-    drifted = {name: f"{AT_RELEASE[name]} → {count}" for name, count in INSTRUCTIONS.items() if count > AT_RELEASE[name] * (1 + DRIFT)}
+    drifted = {name: f"{count} → {INSTRUCTIONS[name]}" for name, count in AT_RELEASE.items() if INSTRUCTIONS[name] > count * (1 + DRIFT)}
     assert not drifted, f"more than {DRIFT:.0%} above release {RELEASE}: {drifted}"
 
 
@@ -507,6 +511,8 @@ def check_unreplicated() -> None:
 
 
 if __name__ == "__main__":
+    if platform.machine() != "x86_64":
+        suite.skip_all("the counts are for x86-64")
     check_unreplicated()
     check_replicated()
     suite.end()

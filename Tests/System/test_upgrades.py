@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What each release has written opens whole, and a cluster of it is upgraded node by node, and back, under load."""
 import json
+import platform
 import subprocess
 import tarfile
 import threading
@@ -11,8 +12,9 @@ from redis.cluster import ClusterNode, RedisCluster
 
 import harness
 import observing_scripts
-from harness import MARTLET, Suite, admin, client_of, cluster, folder, wait_until
-from released import RELEASES, SCRIPT_LOG_OPTIONS, WITH_SCRIPT_LOG, archive_of, contents, fill, program_of, server
+from harness import MARTLET, Skip, Suite, admin, client_of, cluster, folder, wait_until
+from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIPT_LOG, approach_limits, archive_of, check_level_15,
+                      contents, fill, fill_level_15, program_of, server)
 
 # The apply level of this release.
 LEVEL = 15
@@ -42,6 +44,22 @@ def data_folder(release):
         with server(MARTLET, place / "data") as (client, _):
             expected["0 string:0"][2] = "new"
             assert not difference(contents(client), expected)
+            if RELEASES[release] >= 15:
+                check_level_15(client)
+
+
+@suite.test_each(*(release for release, level in RELEASES.items() if level == LEVEL))
+def downgrade(release):
+    """it opens a data directory that this release has written, because their feature versions are equal"""
+    old = program_of(release)
+    with folder() as place:
+        with server(MARTLET, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
+            fill_level_15(client)
+            fill(client, LEVEL)
+            expected = contents(client)
+        with server(old, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
+            assert not difference(contents(client), expected)
+            check_level_15(client)
 
 
 @suite.test_each(*RELEASES)
@@ -53,11 +71,15 @@ def backup(release):
             subprocess.run([MARTLET, "restore", place / "backup", "--connect", address], check=True,
                            capture_output=True, timeout=120)
             assert not difference(contents(client), expected)
+            if RELEASES[release] >= 15:
+                check_level_15(client)
 
 
 @suite.test_each(*WITH_SCRIPT_LOG)
 def script_log(release):
     """its scripts replay exactly: clocks, INFO, heap sizes, addresses, iteration order and aborts at the limits"""
+    if platform.machine() != "x86_64":
+        raise Skip("scripts replay exactly only on the architecture that logged them, x86-64")
     with folder() as place:
         extract(release, place)
         expected = json.loads((place / "scripts.json").read_text())
@@ -204,6 +226,8 @@ def node_by_node(release):
         if level > 1:
             wait_until(lambda: levels(nodes).get("shards") == {level}, 20, "the shards reach the release's level")
         with client_of(nodes, 1) as client:
+            if level >= 15:
+                fill_level_15(client)
             fill(client, level)
             expected = contents(client)
             assert client.execute_command("LOCK.ACQUIRE", "held", "me", "PX", 3_600_000)
@@ -234,8 +258,9 @@ def node_by_node(release):
         feed()
         time.sleep(3)
         assert levels(nodes) == {"cluster": level, "nodes": {LEVEL}, "shards": {level}}, levels(nodes)
-        with nodes.connect() as raw:
-            assert raw.run("STREAM.SET", "events", "CAPTURE", "k:").startswith(b"-ERR level 15 is needed for this option")
+        if level < 15:
+            with nodes.connect() as raw:
+                assert raw.run("STREAM.SET", "events", "CAPTURE", "k:").startswith(b"-ERR level 15 is needed for this option")
         install(nodes, old, 2)
         feed()
         if level == 1:
@@ -260,6 +285,9 @@ def node_by_node(release):
         assert all(load.done > 500 for load in loads), [load.done for load in loads]
         assert consumer.seen == sorted(set(consumer.seen)), consumer.seen
         check(nodes, loads, expected)
+        if level >= 15:
+            with client_of(nodes, 2) as client:
+                check_level_15(client)
         for number in (1, 2, 3):
             log = (nodes.path / f"node-{number}" / "node.log").read_text()
             assert not any(text in log for text in ("state differs", "had another state", "diverged from")), log[-3000:]
@@ -285,7 +313,7 @@ def mixed_scripts(release):
                 observing_scripts.observe(client)
                 # script_log covers the limits that an older leader logs.
                 if int(leader_port) == nodes.nodes[0]["cluster_port"]:
-                    observing_scripts.approach_limits(client)
+                    approach_limits(client, RELEASES[release])
 
         def total(name):
             return sum(client_of(nodes, number).info("replication")[name] for number in (1, 2, 3))
@@ -344,7 +372,7 @@ def newer_backup(release):
             assert done.returncode and "feature version 3" in done.stderr, done.stderr
 
 
-@suite.test_each(*RELEASES)
+@suite.test_each(*(release for release, level in RELEASES.items() if level < LEVEL))
 def too_late(release):
     """a node that goes back after the level has risen is named as what keeps it out"""
     old = program_of(release)
