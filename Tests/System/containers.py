@@ -58,7 +58,9 @@ def debian():
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not archive.exists():
             new = kept / "new.tar"
-            run("mmdebstrap", "--quiet", "--variant=minbase", "--include=libssl3",
+            # mmdebstrap ignores this machine's apt settings, which may accept the expired indexes of a caching mirror.
+            inherited = run("apt-config", "dump", "Acquire::Check-Valid-Until").stdout.splitlines()
+            run("mmdebstrap", "--quiet", "--variant=minbase", "--include=libssl3", *(f"--aptopt={line}" for line in inherited),
                 *(f"--dpkgopt=path-exclude={path}" for path in EXCLUDED), "bookworm", new, timeout=600)
             new.rename(archive)
     return archive
