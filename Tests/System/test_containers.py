@@ -137,6 +137,12 @@ def like_redis(cluster, workers, lost):
 
 
 @suite.test
+def testkit(cluster, workers, lost):
+    """the image has the simulator"""
+    assert "vote-not-persisted" in cluster.podman("exec", NAMES[0], "martlet", "simulate", "--list-bugs")
+
+
+@suite.test
 def notices(cluster, workers, lost):
     """the image carries NOTICE and the licence files"""
     def read(name):
