@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""The packages of tools/package, on a Debian 12 that has never heard of Swift: installed, started, used, upgraded and
+"""The packages of tools/release, on a Debian 12 that has never heard of Swift: installed, started, used, upgraded and
 removed.
 """
 import contextlib
+import hashlib
 import os
 import re
 import signal
@@ -72,6 +73,15 @@ class Machine:
 
 
 @suite.test
+def has_checksums(machine):
+    """a release is the two packages and their checksums"""
+    packages = [machine.packages["deb"], machine.packages["gz"]]
+    sums = packages[0].with_name("SHA256SUMS")
+    assert set(sums.parent.iterdir()) == {*packages, sums}
+    assert sums.read_text().splitlines() == [f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}" for file in packages]
+
+
+@suite.test
 def installs(machine):
     """the .deb is installed, needs no other package than libssl3, and starts nothing"""
     text = machine.install()
@@ -80,6 +90,7 @@ def installs(machine):
     assert not machine.is_ready()
     libraries = machine.run("ldd", "/usr/bin/martlet").stdout
     assert "not found" not in libraries and "swift" not in libraries and "libssl.so" in libraries, libraries
+    assert "vote-not-persisted" in machine.run("martlet", "simulate", "--list-bugs").stdout
 
 
 @suite.test
@@ -185,6 +196,23 @@ def is_documented(machine):
 
 
 @suite.test
+def documents_the_testkit(machine):
+    """the manual and the completions have the options of simulate and workload"""
+    share = next((machine.root / "opt").glob("martlet-*/share"))
+    manual = containers.run("zcat", share / "man/man1/martlet.1.gz").stdout
+    bash = share / "bash-completion/completions/martlet"
+    zsh, fish = ((share / place).read_text() for place in ("zsh/vendor-completions/_martlet", "fish/vendor_completions.d/martlet.fish"))
+    for command, option in ("simulate", "seeds"), ("workload", "kinds"):
+        assert f"\n.B \\-\\-{option} " in manual.split(f".SS martlet {command}\n")[1].split("\n.SS ")[0], command
+        typed = f"--{option[:-1]}"
+        offered = containers.run("bash", "-c", f'. "$0"; COMP_WORDS=(martlet {command} {typed}); COMP_CWORD=2; '
+                                 f'_martlet martlet {typed} {command}; echo "${{COMPREPLY[@]}}"', bash).stdout
+        assert offered.split() == [f"--{option}"], offered
+        assert f"'--{option}[" in zsh.split(f"\n_martlet_{command}() ")[1].split("\n}\n")[0], command
+        assert f"-l '{option}'" in fish and re.search(rf"case '{command}'\n.*'{option}='", fish), command
+
+
+@suite.test
 def carries_notice(machine):
     """both packages carry NOTICE, which names every Swift package and static library of the build"""
     notice = (ROOT / "NOTICE").read_text()
@@ -214,7 +242,7 @@ def main():
     containers.isolate()
     with containers.memory() as path:
         out, root = path / "out", path / "root"
-        containers.run(ROOT / "tools/package", "--no-build", "--out", out)
+        containers.run(ROOT / "tools/release", "--trial", "--no-build", "--out", out)
         root.mkdir()
         containers.run("tar", "-xf", debian, "-C", root)
         packages = {file.suffix[1:]: file for file in out.iterdir()}
