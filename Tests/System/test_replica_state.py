@@ -8,6 +8,7 @@ import subprocess
 import time
 
 from harness import MARTLET, Closed, Suite, admin, cluster, wait_until
+from settling import gauge
 from test_replacement import load_on, topology
 
 SETTINGS = ("raft.state-check=1s", "security.debug-commands=true")
@@ -55,14 +56,14 @@ def has_checked(nodes, number):
 def a_state_that_differs_is_made_anew():
     """a follower whose state was changed behind its back gives itself up under load, and is made anew"""
     with cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
+        assert run_anywhere(nodes, "SET", "watched", "right") == b"+OK\r\n"
+        # A follower that applied the write later would overwrite the corrupted value. There is no other key yet.
+        wait_until(lambda: all(gauge(admin(node, "/metrics")[1].decode(), "used_memory_bytes") for node in nodes.nodes),
+                   20, "every replica has applied the write")
         with load_on(nodes):
-            assert run_anywhere(nodes, "SET", "watched", "right") == b"+OK\r\n"
             leader = leader_of(nodes, "watched")
             spoilt = next(number for number in numbers(nodes) if number != leader)
-            # Followers apply an entry a moment later.
-            time.sleep(1)
             with nodes.connect(spoilt) as client:
                 assert client.run("DEBUG", "SPOIL", "watched") == b"+OK\r\n"
             wait_until(lambda: "its state differs from that of the majority" in log(nodes, spoilt),
@@ -110,7 +111,6 @@ def stopped(nodes):
 def poison_halts_one_shard():
     """an entry that ends every process that applies it halts its shard, which is named; all else goes on"""
     with cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
         for number in range(200):
             # While leaders are being spread, a shard may move to a node that was already asked.
             reply = wait_until(lambda: run_anywhere(nodes, "SET", f"key-{number}", "value"), 20, "a leader")

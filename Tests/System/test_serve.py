@@ -8,7 +8,6 @@ import resource
 import signal
 import socket
 import subprocess
-import time
 
 from harness import (MARTLET, RawClient, Suite, can_bind, end_process, folder, free_base_port,
                      wait_until)
@@ -267,7 +266,7 @@ def json_log():
         base = free_base_port()
         with serve(path, *ports(base), "--log.format", "json", "--log.file", path / "node.log",
                    base=base):
-            time.sleep(0.2)
+            wait_until(lambda: (path / "node.log").stat().st_size, 10, "a line is logged")
         lines = (path / "node.log").read_text().splitlines()
         assert lines
         for line in lines:
