@@ -62,6 +62,8 @@ let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-col
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let containers: Target.Dependency = .product(
     name: "BasicContainers", package: "swift-collections")
+let argumentParser: Target.Dependency = .product(
+    name: "ArgumentParser", package: "swift-argument-parser")
 
 /// Debian's Lua 5.1 is linked in. Calls of these functions go through `Sources/CLua`, which counts their work.
 let wrapped = [
@@ -95,6 +97,7 @@ let package = Package(
             name: "CCrypto", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(
             name: "CXXHash", pkgConfig: "libxxhash", providers: [.apt(["libxxhash-dev"])]),
+        .systemLibrary(name: "CTestkitEntry"),
         .target(name: "CPrimitives"),
         .target(name: "CCrashMarker"),
         .plugin(name: "CommitStamp", capability: .buildTool()),
@@ -113,11 +116,15 @@ let package = Package(
         core("Lua", ["Primitives", "RESP", "CLua"]),
         inlinedCore(
             "Commands", ["Primitives", "RESP", "JSON", "Search", "Keyspace", "Lua", "CCrypto"]),
+        inlinedCore("RDB", ["Primitives", "RESP", "JSON", "Keyspace", "Commands"]),
+        // Only programs and tests depend on it, so that an edit of a command rebuilds little (see `CommandCatalog`).
+        core(
+            "DataCommands", ["Primitives", "RESP", "JSON", "Search", "Keyspace", "Commands", "RDB"]),
         inlinedCore("Consensus", ["Primitives", deque]),
         core("Gossip", ["Primitives"]),
         core("Topology", ["Primitives"]),
         core("Journal", ["Primitives", deque]),
-        inlinedCore("Telemetry", ["Primitives", "RESP", "Keyspace", "Commands", "Consensus"]),
+        inlinedCore("Telemetry", ["Primitives", "RESP", "Keyspace", "Consensus"]),
         inlinedCore(
             "NodeProtocol",
             [
@@ -217,7 +224,7 @@ let package = Package(
             name: "Backup",
             dependencies: [
                 "Primitives", "RESP", "Keyspace", "Commands", "EventLoop", "Client",
-                "Journal", "Topology", "Replication", "ShardState",
+                "Journal", "Topology", "Replication", "ShardState", "RDB",
             ],
             swiftSettings: strict),
         .target(
@@ -227,17 +234,26 @@ let package = Package(
         .target(
             name: "Admin",
             dependencies: [
-                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "ControlPlane",
-                "Telemetry",
+                "Primitives", "HTTP", "Settings", "EventLoop", "ControlPlane", "Telemetry",
             ], swiftSettings: cold),
+        .target(
+            name: "CommandLineSupport",
+            dependencies: ["Admin", "CVersion", "EventLoop", argumentParser],
+            swiftSettings: unoptimized),
         .executableTarget(
             name: "martlet",
             dependencies: [
-                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Topology", "Simulation",
-                "Client", "Bench", "Backup", "Commands", "CVersion", "RESP",
-                "Admin", "ControlPlane", "NodeProtocol", "Telemetry", "Sessions", "Workloads",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
+                "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Topology", "Client",
+                "Bench", "Backup", "Commands", "DataCommands", "RDB", "RESP", "Admin",
+                "ControlPlane", "NodeProtocol", "Telemetry", "Sessions", "CommandLineSupport",
+                "CTestkitEntry", argumentParser, .product(name: "Logging", package: "swift-log"),
+            ],
+            swiftSettings: unoptimized),
+        .executableTarget(
+            name: "martlet-testkit",
+            dependencies: [
+                "Primitives", "Settings", "EventLoop", "Client", "Simulation", "Workloads",
+                "DataCommands", "CommandLineSupport", argumentParser,
             ],
             swiftSettings: unoptimized),
         .target(
@@ -246,7 +262,7 @@ let package = Package(
                 "Primitives", "RESP", "HTTP", "Keyspace", "Commands", "Consensus", "Gossip",
                 "Topology", "Journal", "Node", "Runtime", "Client", "Lua", "EventLoop", "CCrypto",
                 "ControlPlane", "NodeProtocol", "Replication", "Sessions", "ShardState", "JSON",
-                "Search",
+                "Search", "DataCommands", "RDB",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
         tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),
@@ -257,7 +273,11 @@ let package = Package(
         tests("LuaTests", ["Lua", "RESP"], exclude: ["Scripts"]),
         tests("KeyspaceTests", ["Keyspace", "RESP", "Primitives"], computesMuch: true),
         tests(
-            "CommandsTests", ["Commands", "Keyspace", "RESP", "Primitives", "Search", "Workloads"],
+            "CommandsTests",
+            [
+                "Commands", "DataCommands", "RDB", "Keyspace", "RESP", "Primitives", "Search",
+                "Workloads",
+            ],
             exclude: ["Golden", "Reference"]),
         tests(
             "ConsensusTests", ["Consensus", "Primitives"], exclude: ["Scripts"],
@@ -271,26 +291,31 @@ let package = Package(
                 "Node", "Commands", "Keyspace", "RESP", "Consensus", "Gossip", "Journal",
                 "Topology", "Primitives", "ControlPlane", "NodeProtocol", "Telemetry", "CatchUp",
                 "Forwarding", "Replication", "ScatterGather", "Sessions", "ShardState",
+                "DataCommands",
             ]),
         tests("EventLoopTests", ["EventLoop", "Primitives"]),
         tests(
             "RuntimeTests",
             [
                 "Runtime", "Node", "Journal", "EventLoop", "Primitives", "ControlPlane",
-                "NodeProtocol", "Topology",
+                "NodeProtocol", "Topology", "DataCommands",
             ]),
         tests("ClientTests", ["Client", "EventLoop", "RESP", "Primitives"]),
         tests("BenchTests", ["Bench", "Client", "EventLoop", "RESP", "Primitives"]),
-        tests("BackupTests", ["Backup", "Journal", "Keyspace", "Primitives", "RESP"]),
+        tests(
+            "BackupTests", ["Backup", "DataCommands", "Journal", "Keyspace", "Primitives", "RESP"]),
         tests("SettingsTests", ["Settings", "Primitives"]),
         tests(
             "MartletTests",
             [
-                "martlet", "HTTP", "Settings", "Runtime", "EventLoop", "Simulation", "Primitives",
-                "Admin", "ControlPlane", "Node", "NodeProtocol", "Telemetry", "Workloads",
+                "martlet", "HTTP", "Settings", "Runtime", "EventLoop", "Primitives", "Admin",
+                "ControlPlane", "Node", "NodeProtocol", "Telemetry", "CommandLineSupport",
                 .product(name: "Logging", package: "swift-log"),
             ]),
-        tests("SimulationTests", ["Simulation", "Primitives", "Workloads"], exclude: ["Corpus"]),
+        tests("TestkitTests", ["martlet-testkit", "Simulation", "Primitives", "Workloads"]),
+        tests(
+            "SimulationTests", ["Simulation", "DataCommands", "Primitives", "Workloads"],
+            exclude: ["Corpus"]),
     ],
     swiftLanguageModes: [.v6]
 )

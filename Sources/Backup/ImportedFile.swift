@@ -3,6 +3,7 @@ import EventLoop
 import Glibc
 import Keyspace
 import Primitives
+import RDB
 
 /// What an RDB file holds, and what Martlet can't take of it.
 package struct ImportSummary: Equatable, Sendable {

@@ -1,5 +1,5 @@
 package import ControlPlane
-import EventLoop
+package import EventLoop
 package import NodeProtocol
 package import Primitives
 import Sessions

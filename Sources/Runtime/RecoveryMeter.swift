@@ -2,15 +2,8 @@ import ControlPlane
 import EventLoop
 import Glibc
 import Journal
-package import Primitives
-package import Telemetry
-
-/// What is known of a node that is still reading its data directory.
-package struct RecoveryStatus: Sendable {
-    package let nodeID: NodeID
-    package let clusterID: ClusterID?
-    package let progress: CatchUpProgress
-}
+import Primitives
+import Telemetry
 
 /// Counts the bytes that the event loops read before they start.
 ///

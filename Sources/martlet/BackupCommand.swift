@@ -2,6 +2,7 @@ import Admin
 import ArgumentParser
 import Backup
 import Client
+import CommandLineSupport
 import FoundationEssentials
 import Glibc
 import Primitives
@@ -142,7 +143,7 @@ struct BackupCommand: ParsableCommand {
         }
         guard out == "-" else {
             let done = try BackupTaker.run(
-                access, to: out, version: Martlet.version, report: report)
+                access, to: out, version: Program.version, report: report)
             return Console.print("\(out): \(text(of: done))")
         }
         guard isatty(STDOUT_FILENO) == 0 else {
@@ -150,7 +151,7 @@ struct BackupCommand: ParsableCommand {
                 .usage, "--out -: standard output is a terminal; give it a file or a pipe")
         }
         let done = try BackupTaker.stream(
-            access, folder: diskSpoolDirectory, version: Martlet.version, report: report)
+            access, folder: diskSpoolDirectory, version: Program.version, report: report)
         if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
     }
 

@@ -2,6 +2,7 @@ import Admin
 import ArgumentParser
 import Bench
 import Client
+import CommandLineSupport
 import FoundationEssentials
 import Primitives
 

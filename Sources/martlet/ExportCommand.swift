@@ -1,10 +1,12 @@
 import Admin
 import ArgumentParser
 import Backup
+import CommandLineSupport
 import Commands
 import FoundationEssentials
 import Glibc
 import Primitives
+import RDB
 
 /// `martlet export`: an RDB file for Redis or Valkey.
 struct ExportCommand: ParsableCommand {

@@ -1,5 +1,6 @@
 import Admin
 import Backup
+import CommandLineSupport
 import EventLoop
 import FoundationEssentials
 import Glibc

@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Backup
+import CommandLineSupport
 import FoundationEssentials
 import Primitives
 

@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Backup
+import CommandLineSupport
 import FoundationEssentials
 import Primitives
 
@@ -146,7 +147,7 @@ struct PointInTimeCommand: ParsableCommand {
             "recovered \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
         }
         let done = try RecoveredBackup.write(
-            plan, to: out, version: Martlet.version, report: report)
+            plan, to: out, version: Program.version, report: report)
         let point =
             plan.excludedFlush.map { "before the flush at \(timestampText($0))" }
             ?? "at \(timestampText(plan.time))"

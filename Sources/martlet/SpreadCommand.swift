@@ -1,6 +1,7 @@
 import Admin
 import ArgumentParser
 import Backup
+import CommandLineSupport
 
 /// `martlet spread`: lists and changes the spread rules of database 0.
 struct SpreadCommand: ParsableCommand {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CommandLineSupport
 import EventLoop
 
 /// How a command speaks TLS with the cluster; the names are those of redis-cli.

@@ -1,4 +1,5 @@
 import Commands
+@testable import DataCommands
 import Foundation
 import Primitives
 import RESP

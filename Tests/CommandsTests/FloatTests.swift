@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Commands
+@testable import DataCommands
 
 @Suite("INCRBYFLOAT's numbers") struct FloatTests {
     /// What redis-server 7.0.15 on x86-64 answers.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Commands
+@testable import DataCommands
 
 @Suite("The cells of a geospatial search") struct GeoCoverTests {
     /// The digest is that of release 0.2.0. `GEOSEARCHSTORE … ANY` in its log entries depends on these cells.

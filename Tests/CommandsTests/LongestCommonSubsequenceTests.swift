@@ -2,6 +2,7 @@ import Primitives
 import Testing
 
 @testable import Commands
+@testable import DataCommands
 
 @Suite("The longest common subsequence") struct LongestCommonSubsequenceTests {
     /// Tries all of the first string's 2^n subsequences.

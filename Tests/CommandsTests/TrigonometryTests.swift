@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Commands
+@testable import DataCommands
 
 @Suite("Trigonometry") struct TrigonometryTests {
     private static func results() -> [(own: Double, library: Double)] {

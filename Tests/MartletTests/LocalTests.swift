@@ -1,3 +1,4 @@
+import CommandLineSupport
 import Foundation
 import Glibc
 import Primitives

@@ -32,9 +32,7 @@ case \$1 in
 esac
 END
 echo "libc.so.6" >usr/bin/martlet.libraries
-cp usr/bin/martlet usr/bin/martlet-testkit
-cp usr/bin/martlet.libraries usr/bin/martlet-testkit.libraries
-chmod 755 usr/bin/martlet usr/bin/martlet-testkit DEBIAN
+chmod 755 usr/bin/martlet DEBIAN
 printf 'Package: martlet\nVersion: 1\nArchitecture: all\nDepends: libc6 (>= 2.36)\n' >DEBIAN/control
 cp -r usr "martlet-$VERSION-linux"
 eval "$FAULT"
@@ -114,9 +112,9 @@ def test_a_release_is_always_built(tree):
     (f'cd "$tree"; {GIT} commit --allow-empty -m later; cd -', "moved to another commit"),
     ("VERSION=99.0.0", f"the program's version is not {VERSION}"),
     ("sed -i s/2.36/2.38/ DEBIAN/control", "needs glibc 2.38"),
-    ("rm usr/bin/martlet-testkit", "martlet-testkit is missing"),
-    ("echo libswiftCore.so >usr/bin/martlet-testkit.libraries", "martlet-testkit needs libraries"),
-    ('sed -i "s/$VERSION (/99.0.0 (/" usr/bin/martlet-testkit', "martlet-testkit has version 99.0.0"),
+    ("rm usr/bin/martlet", "martlet is missing"),
+    ("echo libswiftCore.so >usr/bin/martlet.libraries", "martlet needs libraries"),
+    ('sed -i "s/$VERSION (/99.0.0 (/" usr/bin/martlet', "martlet has version 99.0.0"),
     ("sed -i 's/commit [0-9a-f]*/commit 00000000/' usr/bin/martlet", "(commit 00000000), but the checkout is at"),
     ("sed -i 's/exec .*;;/exit 69 ;;/' usr/bin/martlet", "martlet local start"),
     ("sed -i 's/\"$@\"/& $([ $2 = stop ] || echo --set security.password=0123456789abcdef)/' usr/bin/martlet", "SET on one node"),

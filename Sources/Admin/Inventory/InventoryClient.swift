@@ -1,6 +1,5 @@
 import Glibc
 import Primitives
-import Runtime
 import Telemetry
 
 /// Sends inventory queries through the local node, and blocks until they are answered or have timed out.
@@ -18,7 +17,7 @@ struct InventoryClient {
     private static let pauseMicroseconds: UInt32 = 2000
     private static let answerMilliseconds = 30_000
 
-    let runtime: NodeRuntime
+    let surveyor: any ClusterSurveyor
 
     /// Peers that don't answer are absent. Throws if the local node doesn't.
     func ask(_ polls: [InventoryPoll]) throws -> [NodeID: [InventoryRecord]] {
@@ -63,7 +62,7 @@ struct InventoryClient {
 
     private func exchange(_ polls: [InventoryPoll]) throws -> InventoryPoll.Answers? {
         let handover = Handover<InventoryPoll.Answers?>()
-        runtime.inventory(polls) { handover.end(with: .success($0)) }
+        surveyor.inventory(polls) { handover.end(with: .success($0)) }
         guard let answers = try handover.wait(milliseconds: Self.answerMilliseconds) else {
             throw NoAnswer()
         }

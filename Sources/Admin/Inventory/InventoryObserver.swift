@@ -1,7 +1,6 @@
 import EventLoop
 import Glibc
 import Primitives
-package import Runtime
 
 /// Keeps the ``InventoryReport`` current on a thread of its own, for as long as somebody asks for it.
 ///
@@ -19,12 +18,12 @@ package final class InventoryObserver: @unchecked Sendable {
     package init() {}
 
     /// Returns the latest report without waiting, and starts or prolongs the measurements.
-    package func report(of runtime: NodeRuntime) throws -> InventoryReport {
+    package func report(of surveyor: any ClusterSurveyor) throws -> InventoryReport {
         try lock.withLock {
             askedAt = SystemClock.now().boot
             if let inventory = idleInventory {
                 try WorkerThread(name: "inventory") { [self] in
-                    run(inventory, InventoryClient(runtime: runtime))
+                    run(inventory, InventoryClient(surveyor: surveyor))
                 }.detach()
                 idleInventory = nil
             }

@@ -1,7 +1,6 @@
 import EventLoop
 import Glibc
 import Primitives
-package import Runtime
 import Telemetry
 
 /// Runs a node's one observation of key prefixes on a thread of its own, and keeps the last report.
@@ -30,11 +29,13 @@ package final class PrefixObserver: @unchecked Sendable {
     }
 
     /// Starts an observation, or sets the remaining time of the one that is running.
-    package func observe(_ runtime: NodeRuntime, seconds: Int, spread: SpreadStatus?) throws {
+    package func observe(_ surveyor: any ClusterSurveyor, seconds: Int, spread: SpreadStatus?)
+        throws
+    {
         try lock.withLock {
             self.spread = spread
             if end == nil {
-                try WorkerThread(name: "prefixes") { [self] in run(runtime) }.detach()
+                try WorkerThread(name: "prefixes") { [self] in run(surveyor) }.detach()
                 current.state = "starting"
             }
             end = SystemClock.now().boot.advanced(milliseconds: seconds * 1000)
@@ -47,10 +48,10 @@ package final class PrefixObserver: @unchecked Sendable {
         return end.map { now < $0 ? $0.milliseconds(since: now) : 0 } ?? 0
     }
 
-    private func run(_ runtime: NodeRuntime) {
+    private func run(_ surveyor: any ClusterSurveyor) {
         var isDone = false
         while !isDone {
-            let report = try? survey(runtime)
+            let report = try? survey(surveyor)
             lock.withLock {
                 // A request may have come after the last poll.
                 isDone = report == nil || millisecondsLeft == 0
@@ -64,14 +65,14 @@ package final class PrefixObserver: @unchecked Sendable {
         }
     }
 
-    private func survey(_ runtime: NodeRuntime) throws -> PrefixReport {
+    private func survey(_ surveyor: any ClusterSurveyor) throws -> PrefixReport {
         let observer = UInt64.random(in: 1...UInt64.max)
         var survey = PrefixSurvey(spread: lock.withLock { spread })
         /// Returns whether all polls have been answered or have timed out.
         @discardableResult
         func collect(_ poll: KeySampleAnswers.Poll) throws -> Bool {
             let handover = Handover<KeySampleAnswers>()
-            runtime.keySamples(for: observer, asking: poll) { handover.end(with: .success($0)) }
+            surveyor.keySamples(for: observer, asking: poll) { handover.end(with: .success($0)) }
             guard let answers = try handover.wait(milliseconds: Self.answerMilliseconds) else {
                 throw NoAnswer()
             }

@@ -2,8 +2,8 @@ import EventLoop
 import Glibc
 import HTTP
 import Primitives
-import Runtime
 import Settings
+import Telemetry
 
 /// One connection of the admin listener, which takes one request and is closed after the answer.
 private final class AdminConnection {

@@ -1,6 +1,5 @@
 package import EventLoop
 package import Primitives
-package import Runtime
 
 /// The `admin` listener: the console, and what ``AdminRoutes`` has; or the `metrics` listener, with less.
 ///

@@ -1,9 +1,8 @@
 package import ControlPlane
 import HTTP
 package import Primitives
-package import Runtime
 import Settings
-import Telemetry
+package import Telemetry
 
 /// Answers the admin port while the node reads its data directory, and knows nothing else of its cluster.
 package struct RecoveryStatusSource: StatusSource {
@@ -11,13 +10,17 @@ package struct RecoveryStatusSource: StatusSource {
     package let settings: NodeSettings
     package let startedAt: Moment
     package let version: String
+    private let measureProcess: @Sendable (_ startMilliseconds: Int64) -> ProcessMeasures?
 
-    package init(status: RecoveryStatus, settings: NodeSettings, startedAt: Moment, version: String)
-    {
+    package init(
+        status: RecoveryStatus, settings: NodeSettings, startedAt: Moment, version: String,
+        measureProcess: @escaping @Sendable (_ startMilliseconds: Int64) -> ProcessMeasures?
+    ) {
         self.status = status
         self.settings = settings
         self.startedAt = startedAt
         self.version = version
+        self.measureProcess = measureProcess
     }
 
     package func report() -> StatusReport {
@@ -51,7 +54,7 @@ package struct RecoveryStatusSource: StatusSource {
     }
 
     package func metrics() throws -> String {
-        guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
+        guard let process = measureProcess(startedAt.wallMilliseconds)
         else { throw HTTPRefusal(.unavailable, "the node is not responding") }
         var node = NodeMeasures(
             name: settings.nodeName, isReady: false, peers: [], process: process, folder: nil)

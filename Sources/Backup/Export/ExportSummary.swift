@@ -1,5 +1,6 @@
-package import Commands
+import Commands
 package import Primitives
+package import RDB
 
 /// What an export has written, and what the file doesn't preserve.
 package struct ExportSummary: Sendable {

@@ -1,8 +1,9 @@
 import Client
-package import Commands
+import Commands
 import EventLoop
 import Glibc
 import Primitives
+package import RDB
 import RESP
 
 /// Writes an RDB file from a running cluster or a backup.

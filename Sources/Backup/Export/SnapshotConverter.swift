@@ -1,6 +1,7 @@
 import Commands
 import Keyspace
 import Primitives
+import RDB
 
 /// Converts the keys of snapshots to an RDB file. A copy that was made between two shards is a checkpoint to restart from.
 struct SnapshotConverter {

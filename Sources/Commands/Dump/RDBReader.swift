@@ -1,19 +1,19 @@
 import Primitives
 
 /// Reads the numbers and strings that RDB is made of. Every read checks that its bytes are there.
-struct RDBReader: ~Escapable {
-    let bytes: Span<UInt8>
-    private(set) var offset = 0
+package struct RDBReader: ~Escapable {
+    package let bytes: Span<UInt8>
+    package private(set) var offset = 0
     /// Whether a read has failed that more bytes might have satisfied.
-    private(set) var hasRunOut = false
+    package private(set) var hasRunOut = false
 
     @_lifetime(copy bytes)
-    init(_ bytes: Span<UInt8>) { self.bytes = bytes }
+    package init(_ bytes: Span<UInt8>) { self.bytes = bytes }
 
-    var isAtEnd: Bool { offset == bytes.count }
+    package var isAtEnd: Bool { offset == bytes.count }
 
     /// Passes bytes, and returns where they are.
-    mutating func skip(_ byteCount: UInt64) throws(CommandError) -> Range<Int> {
+    package mutating func skip(_ byteCount: UInt64) throws(CommandError) -> Range<Int> {
         try require(byteCount)
         let start = offset
         offset += Int(byteCount)
@@ -27,7 +27,7 @@ struct RDBReader: ~Escapable {
     }
 
     /// Passes the next byte if it is this one.
-    mutating func skip(if byte: UInt8) -> Bool {
+    package mutating func skip(if byte: UInt8) -> Bool {
         guard !isAtEnd, bytes[offset] == byte else { return false }
         offset += 1
         return true
@@ -35,29 +35,29 @@ struct RDBReader: ~Escapable {
 
     // MARK: Numbers
 
-    mutating func byte() throws(CommandError) -> UInt8 {
+    package mutating func byte() throws(CommandError) -> UInt8 {
         let place = try skip(1)
         return bytes[place.lowerBound]
     }
 
     /// A number of 1 to 8 bytes, like the next two.
-    mutating func bigEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
+    package mutating func bigEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
         var number: UInt64 = 0
         for index in try skip(byteCount) { number = number << 8 | UInt64(bytes[index]) }
         return number
     }
 
-    mutating func littleEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
+    package mutating func littleEndian(_ byteCount: UInt64) throws(CommandError) -> UInt64 {
         try bigEndian(byteCount).byteSwapped >> (64 - 8 * byteCount)
     }
 
     /// Little-endian, in two's complement.
-    mutating func signed(_ byteCount: UInt64) throws(CommandError) -> Int64 {
+    package mutating func signed(_ byteCount: UInt64) throws(CommandError) -> Int64 {
         Int64(bitPattern: try bigEndian(byteCount).byteSwapped) >> (64 - 8 * byteCount)
     }
 
     /// A number whose first byte says how many it takes.
-    mutating func length() throws(CommandError) -> UInt64 {
+    package mutating func length() throws(CommandError) -> UInt64 {
         let first = try byte()
         switch first {
         case 0..<0x40: return UInt64(first)
@@ -69,13 +69,13 @@ struct RDBReader: ~Escapable {
     }
 
     /// A ``length()`` within bounds that are not negative.
-    mutating func length(in range: ClosedRange<Int>) throws(CommandError) -> Int {
+    package mutating func length(in range: ClosedRange<Int>) throws(CommandError) -> Int {
         guard let number = Int(exactly: try length()), range ~= number else { throw .badFormat }
         return number
     }
 
     /// How many things follow, of which each takes a byte at least.
-    mutating func count() throws(CommandError) -> Int {
+    package mutating func count() throws(CommandError) -> Int {
         let count = try length()
         try require(count)
         return Int(count)
@@ -84,14 +84,16 @@ struct RDBReader: ~Escapable {
     // MARK: Strings
 
     /// Appends the next bytes to `strings`, as one string.
-    mutating func copy(_ byteCount: UInt64, into strings: inout RDBStrings) throws(CommandError) {
+    package mutating func copy(_ byteCount: UInt64, into strings: inout RDBStrings)
+        throws(CommandError)
+    {
         let range = try skip(byteCount)
         try strings.append(bytes.extracting(range))
     }
 
     /// Appends a string to `strings`, be it written plainly, as an integer or compressed; returns its index there.
     @discardableResult
-    mutating func string(into strings: inout RDBStrings) throws(CommandError) -> Int {
+    package mutating func string(into strings: inout RDBStrings) throws(CommandError) -> Int {
         if skip(if: 0xC0) {
             try strings.append(signed(1))
         } else if skip(if: 0xC1) {
@@ -106,19 +108,5 @@ struct RDBReader: ~Escapable {
             try copy(length(), into: &strings)
         }
         return strings.count - 1
-    }
-
-    /// Reads a string that has a packed form, and appends its elements to `strings`.
-    mutating func unpack(_ form: PackedForm, into strings: inout RDBStrings) throws(CommandError) {
-        var packed = RDBStrings(byteLimit: strings.byteLimit)
-        do throws(CommandError) {
-            try string(into: &packed)
-            try form.read(packed[0], into: &strings)
-        } catch {
-            // No elements account for the work of decompressing it.
-            try strings.charge(min(packed.byteCount, strings.byteLimit - strings.byteCount))
-            strings.refusedByteCount += packed.refusedByteCount
-            throw error
-        }
     }
 }

@@ -1,44 +1,46 @@
 import Primitives
 
 /// The strings of a value that is being read, in one block of memory, and the limit of the value's size.
-struct RDBStrings {
-    private(set) var bytes: [UInt8] = []
-    private(set) var ends: [Int] = []
-    let byteLimit: Int
+package struct RDBStrings {
+    package private(set) var bytes: [UInt8] = []
+    package private(set) var ends: [Int] = []
+    package let byteLimit: Int
     /// What has been counted against the limit.
-    private(set) var byteCount = 0
+    package private(set) var byteCount = 0
     /// The bytes that no longer fit, once the limit has ended the reading.
-    var refusedByteCount = 0
+    package var refusedByteCount = 0
 
     /// What a string counts for beside its bytes.
     private static let overheadByteCount = 16
 
-    init(byteLimit: Int) { self.byteLimit = byteLimit }
+    package init(byteLimit: Int) { self.byteLimit = byteLimit }
 
-    var count: Int { ends.count }
+    package var count: Int { ends.count }
 
     /// The bytes of the strings themselves, including refused ones.
-    var contentByteCount: Int { byteCount + refusedByteCount - count * Self.overheadByteCount }
+    package var contentByteCount: Int {
+        byteCount + refusedByteCount - count * Self.overheadByteCount
+    }
 
-    subscript(index: Int) -> Span<UInt8> {
+    package subscript(index: Int) -> Span<UInt8> {
         @_lifetime(borrow self)
         get { bytes.span.extracting(range(index)) }
     }
 
     /// Whether a string is sorted before another one.
-    func precedes(_ one: Int, _ other: Int) -> Bool {
+    package func precedes(_ one: Int, _ other: Int) -> Bool {
         bytes[range(one)].lexicographicallyPrecedes(bytes[range(other)])
     }
 
     /// Keeps the memory for the next value.
-    mutating func removeAll() {
+    package mutating func removeAll() {
         bytes.removeAll(keepingCapacity: true)
         ends.removeAll(keepingCapacity: true)
         (byteCount, refusedByteCount) = (0, 0)
     }
 
     /// Counts bytes of the value against the limit.
-    mutating func charge(_ added: Int) throws(CommandError) {
+    package mutating func charge(_ added: Int) throws(CommandError) {
         guard added <= byteLimit - byteCount else {
             refusedByteCount = added
             throw .valueTooLarge(byteLimit: byteLimit)
@@ -46,13 +48,13 @@ struct RDBStrings {
         byteCount += added
     }
 
-    mutating func append(_ string: Span<UInt8>) throws(CommandError) {
+    package mutating func append(_ string: Span<UInt8>) throws(CommandError) {
         try charge(string.count + Self.overheadByteCount)
         bytes.append(copying: string)
         ends.append(bytes.count)
     }
 
-    mutating func append(_ number: Int64) throws(CommandError) {
+    package mutating func append(_ number: Int64) throws(CommandError) {
         let text = DecimalText(number)
         try append(text.bytes)
     }

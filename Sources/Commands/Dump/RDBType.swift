@@ -1,7 +1,7 @@
 import Primitives
 
 /// The byte before a value in RDB, the format of Redis's files and of `DUMP`: the value's type and how it is written.
-enum RDBType: UInt8 {
+package enum RDBType: UInt8 {
     case string = 0
     case list = 1
     case set = 2
@@ -32,20 +32,22 @@ enum RDBType: UInt8 {
     case setWithDeadlines = 35
 
     /// Bytes up to this one are taken for types, including those that Martlet can't read.
-    static let lastAssigned: UInt8 = 36
+    package static let lastAssigned: UInt8 = 36
 
-    static let newestRedisVersion: UInt16 = 17
-    static let newestValkeyVersion: UInt16 = 82
+    package static let newestRedisVersion: UInt16 = 17
+    package static let newestValkeyVersion: UInt16 = 82
 
-    static func isValkeys(version: UInt16) -> Bool { 80...newestValkeyVersion ~= version }
+    package static func isValkeys(version: UInt16) -> Bool { 80...newestValkeyVersion ~= version }
 
     /// Whether the meaning of type bytes is known in a version of the format.
-    static func knows(version: UInt16) -> Bool {
+    package static func knows(version: UInt16) -> Bool {
         version <= newestRedisVersion || isValkeys(version: version)
     }
 
     /// Tools write any version, so it only tells Valkey's own types from Redis's with the same number.
-    init(_ byte: UInt8, version: UInt16, level: UInt16 = ApplyLevel.newest) throws(CommandError) {
+    package init(_ byte: UInt8, version: UInt16, level: UInt16 = ApplyLevel.newest)
+        throws(CommandError)
+    {
         if let type = RDBType(rawValue: byte), byte <= 22 || !Self.isValkeys(version: version),
             byte < Self.setListpackWithDeadlines.rawValue || level >= ApplyLevel.memberDeadlines,
             type != .module || level >= ApplyLevel.json
@@ -72,21 +74,21 @@ enum RDBType: UInt8 {
     }
 
     /// Each type of streams has all that those before it have.
-    func includes(_ other: RDBType) -> Bool { rawValue >= other.rawValue }
+    package func includes(_ other: RDBType) -> Bool { rawValue >= other.rawValue }
 }
 
 extension CommandError {
-    static let badFormat = CommandError("ERR Bad data format")
+    package static let badFormat = CommandError("ERR Bad data format")
 
-    static func notRestorable(_ what: String) -> CommandError {
+    package static func notRestorable(_ what: String) -> CommandError {
         CommandError("ERR the payload holds \(what), which Martlet can't store")
     }
 
-    static func notDumpable(_ what: String) -> CommandError {
+    package static func notDumpable(_ what: String) -> CommandError {
         CommandError("ERR the format of DUMP can't hold \(what); use 'martlet backup'")
     }
 
-    static func valueTooLarge(byteLimit: Int) -> CommandError {
+    package static func valueTooLarge(byteLimit: Int) -> CommandError {
         CommandError(
             "ERR the value has more than \(byteLimit >> 20) MiB: all other clients would wait too "
                 + "long. Nothing was done")

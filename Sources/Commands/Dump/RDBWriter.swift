@@ -4,30 +4,30 @@ import Primitives
 /// Writes a value as the payload of `DUMP`: its ``RDBType``, the value, a `UInt16` version and a checksum of all before.
 ///
 /// It writes the plainest form of each type, which is the same however a replica keeps the value.
-struct RDBWriter {
-    private(set) var bytes: [UInt8] = [0]
-    var type = RDBType.string
-    let byteLimit: Int
+package struct RDBWriter {
+    package private(set) var bytes: [UInt8] = [0]
+    package var type = RDBType.string
+    package let byteLimit: Int
     /// A string was left out because of the limit.
     private var isTooLarge = false
 
-    init(byteLimit: Int) { self.byteLimit = byteLimit }
+    package init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     /// Empties ``bytes``, including the type byte, and keeps their storage.
-    mutating func removeAll() { bytes.removeAll(keepingCapacity: true) }
+    package mutating func removeAll() { bytes.removeAll(keepingCapacity: true) }
 
     /// Overwrites a placeholder with ``type``.
-    mutating func storeType(at offset: Int) { bytes[offset] = type.rawValue }
+    package mutating func storeType(at offset: Int) { bytes[offset] = type.rawValue }
 
     /// Makes ``bytes`` complete.
-    mutating func end() throws(CommandError) {
+    package mutating func end() throws(CommandError) {
         guard !isTooLarge else { throw .valueTooLarge(byteLimit: byteLimit) }
         storeType(at: 0)
         bytes.appendFooter(version: type.version)
     }
 
     /// Encodes a list, set or sorted set.
-    mutating func collection(
+    package mutating func collection(
         at place: borrowing Place, in keyspace: borrowing Keyspace, keepsMemberTTLs: Bool = true
     ) {
         let earliest = keyspace.earliestMemberDeadline(at: place)
@@ -50,7 +50,7 @@ struct RDBWriter {
     }
 
     /// `timedType` encodes a hash with field TTLs; `.hash` drops them.
-    mutating func hash(
+    package mutating func hash(
         at place: borrowing Place, in keyspace: borrowing Keyspace,
         timedType: RDBType = .hashWithDeadlines
     ) {
@@ -75,7 +75,7 @@ struct RDBWriter {
 
     // MARK: What ``RDBReader`` reads
 
-    mutating func length(_ number: UInt64) {
+    package mutating func length(_ number: UInt64) {
         if number < 1 << 6 {
             bytes.append(UInt8(number))
         } else if number < 1 << 14 {
@@ -89,23 +89,23 @@ struct RDBWriter {
         }
     }
 
-    mutating func byte(_ byte: UInt8) { bytes.append(byte) }
+    package mutating func byte(_ byte: UInt8) { bytes.append(byte) }
 
-    mutating func count(_ count: Int) { length(UInt64(count)) }
+    package mutating func count(_ count: Int) { length(UInt64(count)) }
 
-    mutating func time(_ milliseconds: Int64) { bytes.append(littleEndian: milliseconds) }
+    package mutating func time(_ milliseconds: Int64) { bytes.append(littleEndian: milliseconds) }
 
-    mutating func id(_ id: StreamID) {
+    package mutating func id(_ id: StreamID) {
         length(id.milliseconds)
         length(id.sequence)
     }
 
-    mutating func rawID(_ id: StreamID) {
+    package mutating func rawID(_ id: StreamID) {
         bytes.append(littleEndian: id.milliseconds.byteSwapped)
         bytes.append(littleEndian: id.sequence.byteSwapped)
     }
 
-    mutating func string(_ string: Span<UInt8>) {
+    package mutating func string(_ string: Span<UInt8>) {
         if let number = string.decimalInteger().flatMap(Int32.init(exactly:)) {
             return integer(number)
         }

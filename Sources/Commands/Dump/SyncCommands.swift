@@ -2,8 +2,8 @@ import Primitives
 import RESP
 
 /// The part of Redis's replication protocol that `redis-cli --rdb` uses.
-enum SyncCommands {
-    static let rows: [Command] = [
+package enum SyncCommands {
+    package static let rows: [Command] = [
         Command(
             "SYNC", "Sends all databases as an RDB file, and closes the connection.",
             since: "1.0.0", group: .server, complexity: "O(N) for N bytes of data.",

@@ -2,13 +2,13 @@ import Primitives
 import RESP
 
 /// `byte` in lower case if it is an ASCII letter.
-func lowercased(_ byte: UInt8) -> UInt8 {
+package func lowercased(_ byte: UInt8) -> UInt8 {
     UInt8(ascii: "A")...UInt8(ascii: "Z") ~= byte ? byte | 0x20 : byte
 }
 
 extension Span<UInt8> {
     /// Whether these bytes are `word` but for the case of ASCII letters.
-    func equalsIgnoringCase(_ word: StaticString) -> Bool { equalsIgnoringCase(word.bytes) }
+    package func equalsIgnoringCase(_ word: StaticString) -> Bool { equalsIgnoringCase(word.bytes) }
 
     /// The same for a word that is not written where this is called.
     package func equalsIgnoringCase(text: String) -> Bool { equalsIgnoringCase(text.utf8.span) }
@@ -24,7 +24,7 @@ extension Span<UInt8> {
     /// The same for a literal of up to 8 bytes, which compiles to a comparison with a constant. Only for frequent options, because
     /// inlining it costs build time.
     @inline(__always)
-    func isKeyword(_ word: StaticString) -> Bool {
+    package func isKeyword(_ word: StaticString) -> Bool {
         precondition(word.utf8CodeUnitCount <= 8, "a keyword of more than 8 bytes")
         return count == word.utf8CodeUnitCount
             && lowercasedWord(from: 0) == word.bytes.lowercasedWord(from: 0)
@@ -63,7 +63,8 @@ extension Span<UInt8> {
     }
 
     /// An integer within bounds; `name` is the argument's, for the error.
-    func number(_ name: String, in range: ClosedRange<Int64>) throws(CommandError) -> Int64 {
+    package func number(_ name: String, in range: ClosedRange<Int64>) throws(CommandError) -> Int64
+    {
         guard let number = decimalInteger(), range.contains(number) else {
             throw CommandError(
                 "ERR \(name) must be an integer from \(range.lowerBound) to \(range.upperBound)")
@@ -72,13 +73,43 @@ extension Span<UInt8> {
     }
 
     /// A number of milliseconds up to 2⁵³, which a JavaScript client can count; so it can be added to a time.
-    func duration(_ name: String, from lowest: Int64 = 1) throws(CommandError) -> Int64 {
+    package func duration(_ name: String, from lowest: Int64 = 1) throws(CommandError) -> Int64 {
         try number(name, in: lowest...1 << 53)
     }
 
     /// As ``decimalInteger()``, for an argument.
-    func integerArgument() throws(CommandError) -> Int64 {
+    package func integerArgument() throws(CommandError) -> Int64 {
         guard let value = decimalInteger() else { throw .notInteger }
         return value
     }
+}
+
+extension Span<UInt8> {
+    /// An integer from `least` on; `error` is what is said of anything else.
+    package func integer(from least: Int, else error: CommandError) throws(CommandError) -> Int {
+        guard let number = decimalInteger(), number >= least else { throw error }
+        return Int(number)
+    }
+
+    /// A score or a weight: infinite ones too, but none that only becomes infinite or 0 by rounding.
+    package func score(else error: CommandError = .notFloat) throws(CommandError) -> Double {
+        if let number = decimalInteger() { return Double(number) }
+        guard count > 0, self[0] > UInt8(ascii: " "), let read = DoubleText.read(self),
+            !read.value.isNaN, !(read.isOutOfRange && (read.value == 0 || read.value.isInfinite))
+        else { throw error }
+        return read.value
+    }
+
+    /// A time-out in seconds, as milliseconds; 0 stands for none.
+    package func timeout() throws(CommandError) -> Int64 {
+        let seconds = try score(else: CommandError("ERR timeout is not a float or out of range"))
+        let milliseconds = (seconds * 1000).rounded(.up)
+        guard milliseconds >= 0 else { throw CommandError("ERR timeout is negative") }
+        guard milliseconds < 0x1p62 else { throw CommandError("ERR timeout is out of range") }
+        return Int64(milliseconds)
+    }
+}
+
+extension CommandError {
+    package static let notPositive = CommandError("ERR value is out of range, must be positive")
 }

@@ -19,7 +19,7 @@ package struct CommandError: Error, Equatable, Sendable {
     package static let notFinite = CommandError("ERR increment would produce NaN or Infinity")
     package static let stringTooLong = CommandError(
         "ERR string exceeds maximum allowed size (proto-max-bulk-len)")
-    static let noSuchKey = CommandError("ERR no such key")
+    package static let noSuchKey = CommandError("ERR no such key")
     package static let invalidCursor = CommandError("ERR invalid cursor")
 
     static func unknownArgument(_ word: Span<UInt8>) -> CommandError {

@@ -1,7 +1,7 @@
 import RESP
 
 /// What a TTL command calls the elements of its key. Hashes and sets share their syntax but for these words.
-enum ElementNoun: String {
+package enum ElementNoun: String {
     case field
     case member
 

@@ -5,22 +5,22 @@ import RESP
 /// Ways to announce work. Like ``willWork(_:)``, each may suspend the command, which must not have changed anything yet.
 extension ExecutionContext {
     /// Whether commands that would block the event loop for long are refused, instead of being moved to a worker thread.
-    var hasElementLimits: Bool { level < ApplyLevel.longCommands }
+    package var hasElementLimits: Bool { level < ApplyLevel.longCommands }
 
     /// Work that takes about a third of a second.
     private static let passLimit = 256 << 20
     /// The work of writing a short string to a reply.
-    static let workOfReplyItem = 32
+    package static let workOfReplyItem = 32
 
     /// Announces and counts work that is the same on all replicas.
     @inline(__always)
-    mutating func willDo(commonWork work: Int) throws(CommandError) {
+    package mutating func willDo(commonWork work: Int) throws(CommandError) {
         try willWork(work)
         report.add(commonWork: work)
     }
 
     /// Announces and counts that a command adds, removes or looks up so many elements one by one.
-    mutating func willPass(_ count: Int, of type: ValueType) throws(CommandError) {
+    package mutating func willPass(_ count: Int, of type: ValueType) throws(CommandError) {
         let cost = type.copiedElementByteCount
         guard count * cost <= Self.passLimit || !hasElementLimits else {
             throw CommandError(
@@ -32,13 +32,13 @@ extension ExecutionContext {
     }
 
     /// Announces and counts changes of set members' deadlines. Each is kept in two trees, like a sorted set's member.
-    mutating func willChangeDeadlines(_ count: Int) throws(CommandError) {
+    package mutating func willChangeDeadlines(_ count: Int) throws(CommandError) {
         try willPass(count, of: .sortedSet)
     }
 
     /// Announces the removal of a range. That takes O(log n), except in a script, whose undo log copies the elements.
     @inline(__always)
-    mutating func willRemove(
+    package mutating func willRemove(
         _ positions: Range<Int>, at place: borrowing Place, in keyspace: borrowing Keyspace
     )
         throws(CommandError)
@@ -58,7 +58,9 @@ extension ExecutionContext {
     ///
     /// - Returns: The limit to pass to ``didReply(_:restoring:)``. Nothing may throw in between.
     @inline(__always)
-    mutating func willReply(_ reply: inout ReplyWriter, work: Int = 0) throws(CommandError) -> Int {
+    package mutating func willReply(_ reply: inout ReplyWriter, work: Int = 0) throws(CommandError)
+        -> Int
+    {
         let byteLimit = reply.byteLimit
         if reply.isDiscarding { return byteLimit }
         try willWork(work)
@@ -69,11 +71,13 @@ extension ExecutionContext {
     }
 
     /// Copying a larger value would stall the event loop for over 0.1 s. Smaller ones are faster without the detour through the log.
-    private static var inlineValueByteLimit: Int { 64 << 20 }
+    package static var inlineValueByteLimit: Int { 64 << 20 }
 
     /// Announces and writes one value.
     @inline(__always)
-    mutating func write(_ value: Span<UInt8>, to reply: inout ReplyWriter) throws(CommandError) {
+    package mutating func write(_ value: Span<UInt8>, to reply: inout ReplyWriter)
+        throws(CommandError)
+    {
         if value.count > Self.inlineValueByteLimit, !reply.isDiscarding {
             try willWork(value.count)
         }
@@ -82,7 +86,7 @@ extension ExecutionContext {
 
     /// Suspends the command if its reply has outgrown the event loop.
     @inline(__always)
-    mutating func didReply(_ reply: inout ReplyWriter, restoring byteLimit: Int)
+    package mutating func didReply(_ reply: inout ReplyWriter, restoring byteLimit: Int)
         throws(CommandError)
     {
         let wasCutShort = reply.isTooLong && reply.byteLimit < byteLimit
@@ -90,25 +94,5 @@ extension ExecutionContext {
         guard wasCutShort else { return }
         reply.dropReply()
         try willWork(.max)
-    }
-
-    /// Announces and writes the elements at `positions`.
-    @inline(__always)
-    mutating func write(
-        _ elements: Elements, at positions: Range<Int>, from end: End = .first,
-        _ layout: ScoreLayout = .without, to reply: inout ReplyWriter
-    ) throws(CommandError) {
-        // One element is like a string that `GET` reads.
-        guard positions.count > 1 else {
-            let limit = reply.byteLimit
-            if inlineWork < Self.inlineValueByteLimit {
-                reply.byteLimit = min(limit, reply.buffer.count &+ Self.inlineValueByteLimit)
-            }
-            reply.each(of: elements, at: positions, from: end, layout)
-            return try didReply(&reply, restoring: limit)
-        }
-        let limit = try willReply(&reply, work: positions.count &* layout.work)
-        reply.each(of: elements, at: positions, from: end, layout)
-        try didReply(&reply, restoring: limit)
     }
 }

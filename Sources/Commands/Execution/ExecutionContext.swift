@@ -116,7 +116,9 @@ package struct ExecutionContext: Sendable {
 
     /// The most bytes that a request may create in ways that admission can't foresee. The minimum covers whatever fit
     /// ``madeByteLimit``, for which members of sorted sets counted less.
-    var expansionByteLimit: Int { max(Self.madeByteLimit + 64 << 20, scriptTerms.memoryLimit) }
+    package var expansionByteLimit: Int {
+        max(Self.madeByteLimit + 64 << 20, scriptTerms.memoryLimit)
+    }
 
     /// Announces and counts bytes that a write is about to make and that are not in its request, as a copy's are. The command
     /// must not have changed anything yet.
@@ -192,13 +194,17 @@ package struct CommandReport: Sendable {
         /// See ``WaiterQueue/Waiter/line``.
         package var line: UInt64
 
+        package init(milliseconds: Int64, request: [UInt8]? = nil, line: UInt64) {
+            (self.milliseconds, self.request, self.line) = (milliseconds, request, line)
+        }
+
         /// Not a wait: a script was rolled back for keys that its shard lacks, and its request must be sent again.
         package static var detour: Self { Self(milliseconds: -1, request: nil, line: 0) }
         package var isDetour: Bool { milliseconds < 0 }
     }
 
     /// Counts work that is the same on all replicas.
-    mutating func add(commonWork byteCount: Int) {
+    package mutating func add(commonWork byteCount: Int) {
         work += byteCount
         commonWork = max(commonWork, byteCount)
     }
@@ -215,7 +221,7 @@ package struct CommandReport: Sendable {
 }
 
 extension CommandError {
-    static func expandsTooMuch(_ subject: String, byteLimit: Int) -> CommandError {
+    package static func expandsTooMuch(_ subject: String, byteLimit: Int) -> CommandError {
         CommandError(
             "OOM \(subject) would allocate more than \(byteLimit >> 20) MiB. This command was not executed"
         )

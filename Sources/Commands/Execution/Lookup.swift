@@ -25,7 +25,7 @@ extension ExecutionContext {
     }
 
     /// The same for `TOUCH`, which counts whatever ``touchesKeys`` says.
-    mutating func touch(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
+    package mutating func touch(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         let before = touchesKeys
         touchesKeys = true
         defer { touchesKeys = before }
@@ -33,7 +33,7 @@ extension ExecutionContext {
     }
 
     /// Looks `key` up, judging its end by ``now``, and notes an end that is not certain. That is no use of it.
-    mutating func inspect(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
+    package mutating func inspect(_ key: Span<UInt8>, in keyspace: borrowing Keyspace) -> Place {
         let place = keyspace.locate(key, slot: slot, now: judgedTime)
         note(place)
         return place
@@ -55,7 +55,7 @@ extension ExecutionContext {
 
     /// Looks `key` up, which must be of `type` or absent.
     @inline(never)
-    mutating func locate(
+    package mutating func locate(
         _ key: Span<UInt8>, of type: ValueType, in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Place {
         let place = locateInPlace(key, in: keyspace)
@@ -79,7 +79,7 @@ extension ExecutionContext {
 
     /// Looks up a collection of which any element may matter.
     @inline(__always)
-    mutating func locateElements(
+    package mutating func locateElements(
         _ key: Span<UInt8>, of type: ValueType, in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Place {
         let place = try locate(key, of: type, in: keyspace)
@@ -89,7 +89,9 @@ extension ExecutionContext {
 
     /// Notes if the key is a set with a member that may have expired, which isn't certain yet.
     @inline(__always)
-    mutating func noteUncertainMembers(at place: borrowing Place, in keyspace: borrowing Keyspace) {
+    package mutating func noteUncertainMembers(
+        at place: borrowing Place, in keyspace: borrowing Keyspace
+    ) {
         guard place.type == .set, present > place.now else { return }
         if keyspace.earliestMemberDeadline(at: place) <= present {
             report.sawUncertainDeadline = true
@@ -97,7 +99,7 @@ extension ExecutionContext {
     }
 
     /// The deadline of a set's member, if there is such a member. Notes a deadline that is not certain.
-    mutating func deadline(of member: Span<UInt8>, in elements: Elements) -> Int64? {
+    package mutating func deadline(of member: Span<UInt8>, in elements: Elements) -> Int64? {
         let deadline = elements.deadline(of: member)
         if let deadline, deadline <= present { report.sawUncertainDeadline = true }
         return deadline
@@ -107,7 +109,7 @@ extension ExecutionContext {
 
     /// Looks up the hash that a request about some of its fields is for. Each may have to be looked for past
     /// all fields of a compact hash, which a request of many fields pays for.
-    mutating func locateHash(
+    package mutating func locateHash(
         of request: borrowing Request, in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Place {
         let place = try locate(request[1], of: .hash, in: keyspace)
@@ -119,7 +121,7 @@ extension ExecutionContext {
     }
 
     /// Looks up a hash of which all fields matter; notes where one of their deadlines is not certain.
-    mutating func locateFields(
+    package mutating func locateFields(
         _ key: Span<UInt8>, in keyspace: borrowing Keyspace
     ) throws(CommandError) -> Place {
         let place = try locate(key, of: .hash, in: keyspace)
@@ -129,7 +131,9 @@ extension ExecutionContext {
 
     /// Notes if a field of a hash that is present may have expired, which isn't certain yet.
     @inline(__always)
-    mutating func noteUncertainFields(at place: borrowing Place, in keyspace: borrowing Keyspace) {
+    package mutating func noteUncertainFields(
+        at place: borrowing Place, in keyspace: borrowing Keyspace
+    ) {
         if keyspace.earliestFieldDeadline(at: place) <= present {
             report.sawUncertainDeadline = true
         }
@@ -138,7 +142,7 @@ extension ExecutionContext {
     /// The value of a field of a hash that is present, if it has the field; notes a deadline of it
     /// that is not certain.
     @_lifetime(borrow keyspace)
-    mutating func field(
+    package mutating func field(
         _ name: Span<UInt8>, at place: borrowing Place, in keyspace: borrowing Keyspace
     ) -> Span<UInt8>? {
         keyspace.field(
@@ -147,7 +151,7 @@ extension ExecutionContext {
 
     /// The deadline of a field of a hash that is present, if it has the field; notes one that is not
     /// certain.
-    mutating func fieldDeadline(
+    package mutating func fieldDeadline(
         _ name: Span<UInt8>, at place: borrowing Place, in keyspace: borrowing Keyspace
     ) -> Int64? {
         let deadline = keyspace.fieldDeadline(name, at: place)

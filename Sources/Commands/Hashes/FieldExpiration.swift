@@ -1,9 +1,9 @@
 import RESP
 
 /// When fields of a hash or members of a set are to end, as an argument says it.
-enum FieldExpiration {
+package enum FieldExpiration {
     /// The latest deadline (Redis: `HFE_MAX_ABS_TIME_MSEC`).
-    static let limit: Int64 = (1 << 46) - 1
+    package static let limit: Int64 = (1 << 46) - 1
 
     /// The deadline that an argument says; it may be in the past.
     ///
@@ -15,7 +15,7 @@ enum FieldExpiration {
     ///   - now: The time, in milliseconds since the epoch.
     /// - Returns: The deadline in milliseconds since the epoch.
     /// - Throws: The error to answer.
-    static func deadline(
+    package static func deadline(
         _ text: Span<UInt8>, _ unit: Expiration.Unit, isRelative: Bool, command: String, now: Int64
     ) throws(CommandError) -> Int64 {
         let time = try text.integerArgument()

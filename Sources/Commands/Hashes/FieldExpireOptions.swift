@@ -2,11 +2,13 @@ import RESP
 
 /// The arguments of the `HEXPIRE` and `SEXPIRE` families behind the time: `[NX|XX|GT|LT] FIELDS count name …`, in any
 /// order.
-struct FieldExpireOptions {
-    private(set) var conditions = ExpireOptions()
-    let fields: FieldList
+package struct FieldExpireOptions {
+    package private(set) var conditions = ExpireOptions()
+    package let fields: FieldList
 
-    init(parsing request: borrowing Request, of noun: ElementNoun = .field) throws(CommandError) {
+    package init(parsing request: borrowing Request, of noun: ElementNoun = .field)
+        throws(CommandError)
+    {
         var fields: FieldList?
         var index = 3
         while index < request.count {

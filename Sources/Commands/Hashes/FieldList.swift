@@ -1,10 +1,10 @@
 import RESP
 
 /// The arguments `FIELDS count name …`, or the same with `MEMBERS`.
-struct FieldList {
+package struct FieldList {
     /// The index of the first name.
     let first: Int
-    let count: Int
+    package let count: Int
 
     init(first: Int, count: Int) {
         self.first = first
@@ -12,7 +12,7 @@ struct FieldList {
     }
 
     /// Parses a list that begins with argument `index` and is the request's end.
-    init(parsing request: borrowing Request, at index: Int, of noun: ElementNoun = .field)
+    package init(parsing request: borrowing Request, at index: Int, of noun: ElementNoun = .field)
         throws(CommandError)
     {
         guard noun.isKeyword(request[index]) else {
@@ -29,5 +29,5 @@ struct FieldList {
         self.init(first: index + 2, count: Int(count))
     }
 
-    var indices: Range<Int> { first..<first + count }
+    package var indices: Range<Int> { first..<first + count }
 }

@@ -2,8 +2,8 @@ import Primitives
 import RESP
 
 /// The arguments of `HGETEX`, `HSETEX` and `SADDEX` behind the key: options and `FIELDS count …`, in any order.
-struct FieldSetOptions {
-    enum Command: String {
+package struct FieldSetOptions {
+    package enum Command: String {
         case hgetex
         case hsetex
         case saddex
@@ -13,13 +13,13 @@ struct FieldSetOptions {
         var stride: Int { self == .hsetex ? 2 : 1 }
     }
 
-    enum Condition {
+    package enum Condition {
         case none
         case allAbsent
         case allPresent
     }
 
-    enum Time: Equatable {
+    package enum Time: Equatable {
         case none
         /// The time at which the fields end.
         case deadline(Int64)
@@ -27,13 +27,13 @@ struct FieldSetOptions {
         case persist
     }
 
-    private(set) var condition = Condition.none
+    package private(set) var condition = Condition.none
     /// `XX` or `NX`.
-    private(set) var mustKeyExist: Bool?
-    private(set) var time = Time.none
+    package private(set) var mustKeyExist: Bool?
+    package private(set) var time = Time.none
     /// Where the first name is.
     private(set) var first = 0
-    private(set) var count = 0
+    package private(set) var count = 0
     private let command: Command
 
     /// - Parameters:
@@ -42,7 +42,7 @@ struct FieldSetOptions {
     ///   - now: The time from which times count.
     ///   - level: The shard's feature version; only `HSETEX` depends on it.
     /// - Throws: The error to answer.
-    init(
+    package init(
         parsing request: borrowing Request, _ command: Command, now: Int64,
         level: UInt16 = ApplyLevel.first
     ) throws(CommandError) {
@@ -66,7 +66,7 @@ struct FieldSetOptions {
     }
 
     /// Where the names are.
-    var names: StrideTo<Int> {
+    package var names: StrideTo<Int> {
         Swift.stride(from: first, to: first + count * command.stride, by: command.stride)
     }
 

@@ -8,7 +8,7 @@ package enum DatabaseCommands {
         reply.integer(keyspace.shownKeyCount)
     }
 
-    static let scan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+    package static let scan: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let scan = try ScanRequest(parsing: request)
         context.noteUncertainDeadlines(in: keyspace)
         let (next, keys) = try walk(

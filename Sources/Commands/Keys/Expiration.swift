@@ -1,26 +1,26 @@
 import RESP
 
 /// When a key is to end, as an argument says it.
-struct Expiration {
-    enum Unit {
+package struct Expiration {
+    package enum Unit {
         case seconds
         case milliseconds
     }
 
     /// Which argument the number is.
     let argument: Int
-    let unit: Unit
+    package let unit: Unit
     /// Whether it counts from now; else from the epoch.
-    let isRelative: Bool
+    package let isRelative: Bool
 
-    init(argument: Int, unit: Unit, isRelative: Bool) {
+    package init(argument: Int, unit: Unit, isRelative: Bool) {
         self.argument = argument
         self.unit = unit
         self.isRelative = isRelative
     }
 
     /// What the option `word` says of the number that argument `argument` is; `nil` when it is no such option.
-    init?(_ word: Span<UInt8>, argument: Int) {
+    package init?(_ word: Span<UInt8>, argument: Int) {
         if word.isKeyword("ex") {
             self.init(argument: argument, unit: .seconds, isRelative: true)
         } else if word.isKeyword("px") {
@@ -35,7 +35,7 @@ struct Expiration {
     }
 
     /// The deadline in milliseconds since the epoch, for commands that want a positive time.
-    func deadline(
+    package func deadline(
         _ request: borrowing Request, command: String, now: Int64
     ) throws(CommandError) -> Int64 {
         let time = try request[argument].integerArgument()
@@ -44,7 +44,7 @@ struct Expiration {
     }
 
     /// `time` in milliseconds since the epoch; it may be in the past.
-    static func deadline(
+    package static func deadline(
         _ time: Int64, _ unit: Unit, _ isRelative: Bool, command: String, now: Int64
     ) throws(CommandError) -> Int64 {
         let (scaled, overflow) = time.multipliedReportingOverflow(by: unit == .seconds ? 1000 : 1)

@@ -2,7 +2,7 @@ import Keyspace
 import RESP
 
 /// The conditions of the `EXPIRE` family.
-struct ExpireOptions {
+package struct ExpireOptions {
     private var ifNone = false
     private var ifAny = false
     private var ifLater = false
@@ -11,7 +11,7 @@ struct ExpireOptions {
     /// No condition.
     init() {}
 
-    init(parsing request: borrowing Request) throws(CommandError) {
+    package init(parsing request: borrowing Request) throws(CommandError) {
         for index in 3..<max(request.count, 3) where !take(request[index]) {
             let shown = String(decoding: request.copy(index), as: UTF8.self)
             throw CommandError("ERR Unsupported option \(shown)")
@@ -45,13 +45,13 @@ struct ExpireOptions {
     var count: Int { [ifNone, ifAny, ifLater, ifEarlier].count { $0 } }
 
     /// Whether `deadline` may take the place of `current`, which may be none.
-    func allows(_ deadline: Int64, instead current: Int64) -> Bool {
+    package func allows(_ deadline: Int64, instead current: Int64) -> Bool {
         allowsSome(insteadOf: current) && (!ifLater || deadline > current)
             && (!ifEarlier || deadline < current)
     }
 
     /// Whether any deadline may take the place of `current`.
-    func allowsSome(insteadOf current: Int64) -> Bool {
+    package func allowsSome(insteadOf current: Int64) -> Bool {
         current == Keyspace.noDeadline ? !ifAny && !ifLater : !ifNone
     }
 }

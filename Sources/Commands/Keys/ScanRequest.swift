@@ -38,7 +38,7 @@ package struct ScanRequest: Sendable {
     }
 
     /// What C's `strtoul` reads, if it is all of `text` and nothing is in front of it.
-    static func cursorNumber(_ text: Span<UInt8>) -> UInt64? {
+    package static func cursorNumber(_ text: Span<UInt8>) -> UInt64? {
         var index = 0
         var isNegative = false
         if text.count > 0, text[0] == UInt8(ascii: "-") || text[0] == UInt8(ascii: "+") {
@@ -65,7 +65,7 @@ package struct ScanRequest: Sendable {
         answer(next: next?.rawValue ?? 0, found: keys, into: &reply)
     }
 
-    static func answer(next: UInt64, found: [[UInt8]], into reply: inout ReplyWriter) {
+    package static func answer(next: UInt64, found: [[UInt8]], into reply: inout ReplyWriter) {
         reply.array(2)
         reply.bulk(String(next))
         answer(keys: found, into: &reply)

@@ -2,7 +2,7 @@ import Primitives
 
 /// The rows of pub/sub (Redis: "Pub/Sub"), and what nodes ask each other for it.
 package enum MessageCommands {
-    static let rows: [Command] = [
+    package static let rows: [Command] = [
         row(
             "PUBLISH channel message", "Sends a message to the subscribers of a channel.",
             complexity: "O(N+M) for N subscribers, and M patterns that begin like the channel.",

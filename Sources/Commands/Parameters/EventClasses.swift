@@ -13,16 +13,16 @@ package struct EventClasses: OptionSet, Sendable {
     }
 
     static let generic = Self("g")
-    static let string = Self("$")
-    static let list = Self("l")
-    static let set = Self("s")
-    static let hash = Self("h")
-    static let sortedSet = Self("z")
+    package static let string = Self("$")
+    package static let list = Self("l")
+    package static let set = Self("s")
+    package static let hash = Self("h")
+    package static let sortedSet = Self("z")
     static let expired = Self("x")
     static let evicted = Self("e")
-    static let stream = Self("t")
+    package static let stream = Self("t")
     /// Here: JSON documents, locks, limits and the settings of streams.
-    static let module = Self("d")
+    package static let module = Self("d")
     static let new = Self("n")
     package static let miss = Self("m")
     /// Whether events go to `__keyspace@0__:key`.
@@ -49,7 +49,7 @@ package struct EventClasses: OptionSet, Sendable {
     }
 
     /// The letters of the classes.
-    var text: String {
+    package var text: String {
         let letters = (Self.all + Self.others).enumerated().filter {
             rawValue >> $0.offset & 1 == 1
         }

@@ -104,8 +104,8 @@ package struct Libraries: Sendable {
     /// The texts of the libraries in such a payload.
     static func texts(in payload: Span<UInt8>) throws(CommandError) -> RDBStrings {
         guard payload.count <= 2 * byteLimit else { throw .tooManyLibraries }
-        _ = try DumpCommands.checkFooter(of: payload, verifiesChecksum: true)
-        var reader = RDBReader(payload.extracting(droppingLast: DumpCommands.footerByteCount))
+        _ = try RDBFooter.check(payload, verifiesChecksum: true)
+        var reader = RDBReader(payload.extracting(droppingLast: RDBFooter.byteCount))
         var texts = RDBStrings(byteLimit: byteLimit)
         while !reader.isAtEnd {
             guard reader.skip(if: opcode) else {

@@ -1,8 +1,8 @@
 import Primitives
 
 /// The rows of `EVAL`, `FCALL`, `SCRIPT` and `FUNCTION`.
-enum ScriptCommands {
-    static let rows: [Command] = [
+package enum ScriptCommands {
+    package static let rows: [Command] = [
         run(
             "EVAL script", .text, "Runs a Lua script, with no other command in between.",
             since: "2.6.0",

@@ -22,7 +22,7 @@ package enum ScriptWalks {
         case .scan: byLevel(scan, paged: ScriptPages.scan)
         case .randomKey: byLevel(randomkey, paged: ScriptPages.randomkey)
         case .members(let type): byLevel(scan(type), paged: ScriptPages.scan(type))
-        case .memoryUsage: ObjectCommands.logicalUsage
+        case .memoryUsage: MemoryUsage.logical
         }
     }
 
@@ -40,7 +40,7 @@ package enum ScriptWalks {
     }
 
     /// Counts the passing of elements, or refuses it if there are too many.
-    static func willPass(
+    package static func willPass(
         _ count: Int, unitsEach: Int = workOfElement, _ context: inout ExecutionContext
     ) throws(CommandError) {
         let limit = Int(context.scriptTerms.workLimit) / unitsEach

@@ -17,14 +17,6 @@ package enum IndexUse: Sendable {
     /// `FT.DROPINDEX`, which deletes the keys with `DD`.
     case drops
 
-    /// `nil` for a command of another group.
-    package init?(_ command: Command) {
-        guard command.group == .search,
-            let row = SearchCommands.table.first(where: { $0.command.name == command.name })
-        else { return nil }
-        self = row.use
-    }
-
     /// Whether the request reads or deletes indexed keys, for which the index must be built.
     package func needsAllKeys(_ request: borrowing Request) -> Bool {
         self == .searches || self == .drops && request.count > 2 && !request[2].isEmpty
@@ -40,7 +32,7 @@ package enum IndexUse: Sendable {
             (1..<request.count).flatMap {
                 keyspace.searchIndex(named: request.copy($0))?.definition.prefixes ?? []
             }
-        case .defines: (try? SearchCommands.definition(of: request))?.prefixes ?? []
+        case .defines: (try? IndexChanges.definition(of: request))?.prefixes ?? []
         case .describes, .searches, .drops:
             keyspace.searchIndex(named: request.copy(1))?.definition.prefixes ?? []
         }

@@ -7,12 +7,12 @@ import Search
 /// The metered part of one `FT.*` command on an index that is current. It turns a pause into a suspension.
 ///
 /// Any method may suspend the command, which must not have changed anything yet.
-struct SearchCall {
+package struct SearchCall {
     let index: SearchIndex
     private var meter: WorkMeter
 
     /// Brings the index up to date. Unless it `needsAllKeys`, a build may remain unfinished.
-    init(
+    package init(
         _ index: SearchIndex, needsAllKeys: Bool = true, in keyspace: borrowing Keyspace,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
@@ -29,11 +29,11 @@ struct SearchCall {
     }
 
     /// For a command that reads only the definition and the keys.
-    init(withoutRecordsOf index: SearchIndex, _ context: borrowing ExecutionContext) {
+    package init(withoutRecordsOf index: SearchIndex, _ context: borrowing ExecutionContext) {
         (self.index, meter) = (index, WorkMeter(pauseLimit: context.inlineWork))
     }
 
-    mutating func run<Result>(
+    package mutating func run<Result>(
         _ context: inout ExecutionContext, _ body: (inout WorkMeter) throws(SearchError) -> Result
     ) throws(CommandError) -> Result {
         let workBefore = meter.work
@@ -52,7 +52,7 @@ struct SearchCall {
     }
 
     /// Visits the records that match, and notes an expiry that isn't certain yet.
-    mutating func forEachMatch(
+    package mutating func forEachMatch(
         of query: Query, in keyspace: borrowing Keyspace, _ context: inout ExecutionContext,
         _ visit: (IndexRecord, inout WorkMeter) throws(SearchError) -> Void
     ) throws(CommandError) {
@@ -65,18 +65,18 @@ struct SearchCall {
 }
 
 extension CommandError {
-    init(_ error: SearchError) { self.init("ERR \(error.message)") }
+    package init(_ error: SearchError) { self.init("ERR \(error.message)") }
 
     package static let indexInShardedKeyspace = CommandError(
         "ERR search indexes need a database on one shard: connect to the standalone port, "
             + "and SELECT another database if database 0 is sharded")
 
     // Clients compare these texts, which have no code in Redis either.
-    static let indexExists = CommandError("Index already exists")
-    static let unknownIndex = CommandError("Unknown index name")
-    static let unknownIndexToDrop = CommandError("Unknown Index name")
+    package static let indexExists = CommandError("Index already exists")
+    package static let unknownIndex = CommandError("Unknown index name")
+    package static let unknownIndexToDrop = CommandError("Unknown Index name")
 
-    static func noSuchIndex(_ name: [UInt8]) -> CommandError {
+    package static func noSuchIndex(_ name: [UInt8]) -> CommandError {
         CommandError("No such index \(name.excerpt)")
     }
 }
@@ -85,13 +85,13 @@ extension ExecutionContext {
     /// The slot of a numbered database.
     ///
     /// - Throws: In the sharded keyspace, which has no indexes.
-    func slotOfIndexes() throws(CommandError) -> SlotID {
+    package func slotOfIndexes() throws(CommandError) -> SlotID {
         guard let slot = database.slot else { throw .indexInShardedKeyspace }
         return slot
     }
 
     /// The index that the first argument names.
-    func index(
+    package func index(
         of request: borrowing Request, in keyspace: borrowing Keyspace,
         else error: @autoclosure () -> CommandError
     ) throws(CommandError) -> SearchIndex {

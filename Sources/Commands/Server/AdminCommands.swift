@@ -1,13 +1,13 @@
 import Primitives
 
 /// The rows of the commands that operate a node or the cluster (Redis: "Server management").
-enum AdminCommands {
+package enum AdminCommands {
     private static let special =
         "nondeterministic_output request_policy:all_nodes response_policy:special"
     private static let events =
         "The events are `command`, `fast-command`, `commit`, `disk-sync` and `turn`: docs/reference/info.md."
 
-    static let rows: [Command] = [
+    package static let rows: [Command] = [
         .container(
             "CONFIG", "Commands about parameters.",
             since: "2.0.0", group: .server, body: .config,

@@ -4,7 +4,7 @@ import RESP
 
 /// `BACKUP.…`: what `martlet backup` and `martlet restore` ask for. docs/decisions/0029 says what they take and answer.
 package enum BackupCommands {
-    static let rows: [Command] = [
+    package static let rows: [Command] = [
         Command(
             "BACKUP.CLUSTER", "Answers what a backup needs that is in no shard.",
             since: "0.1.0", group: .server, complexity: "O(N) for N parameters.",

@@ -1,8 +1,8 @@
 import Primitives
 
 /// RDB files and snapshots on request.
-enum SaveCommands {
-    static let rows: [Command] = [
+package enum SaveCommands {
+    package static let rows: [Command] = [
         Command(
             "SAVE", "Writes this node's RDB file, or takes a snapshot of its replicas.",
             since: "1.0.0", group: .server, complexity: "O(N) for N keys.",

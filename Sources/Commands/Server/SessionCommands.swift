@@ -1,8 +1,8 @@
 import Primitives
 
 /// The rows of the commands on connections and the node.
-enum SessionCommands {
-    static let rows: [Command] = [
+package enum SessionCommands {
+    package static let rows: [Command] = [
         Command(
             "HELLO [arguments: protover:integer [username_password: AUTH username password]"
                 + " [SETNAME clientname]]",

@@ -1,8 +1,8 @@
 import Primitives
 
 /// The requests of `martlet spread`; docs/internals/spread.md has their protocol.
-enum SpreadCommands {
-    static let rows: [Command] = [
+package enum SpreadCommands {
+    package static let rows: [Command] = [
         Command(
             "SPREAD.CHECK slot:integer",
             "For `martlet spread`: returns a shard's rules, and the progress of a move.",

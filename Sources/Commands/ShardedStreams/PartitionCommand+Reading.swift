@@ -10,7 +10,7 @@ extension PartitionCommand {
     ) throws(CommandError) -> PartitionStep {
         let first = try StreamID.start(of: request[isReversed ? 3 : 2])
         let last = try StreamID.end(of: request[isReversed ? 2 : 3])
-        let limit = try StreamCommands.countOption(of: request, from: 4)
+        let limit = try request.countOption(from: 4)
         if limit == 0 { return .answer(.null) }
         return entries(from: first, to: last, limit: limit, isReversed: isReversed) {
             entries, _, _ in
@@ -303,7 +303,8 @@ private struct GroupReadingOfPartitions: Sendable {
 
     /// There was nothing in a partition.
     private func lookForOthers(than partition: Int, _ missCount: Int, now: Int64) -> PartitionStep {
-        let asking = command.replacing(0, by: PartitionRequests.waiting)
+        // This request blocks until `XREADGROUP` with the same arguments would deliver an entry.
+        let asking = command.replacing(0, by: "partition-await")
         if let deadline {
             guard now < deadline else { return .answer(.null) }
             // Others were faster again and again, or limits hold the entries back in a way that only the group knows.

@@ -92,7 +92,7 @@ package enum PartitionFlush {
     // MARK: On a shard
 
     /// `SHARDING-LIST`: pairs of a name and a layout.
-    static let list: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+    package static let list: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let names = keyspace.shardedStreamNames(now: context.now)
         reply.array(names.count)
         for name in names {

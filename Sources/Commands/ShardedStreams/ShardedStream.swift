@@ -90,10 +90,10 @@ package struct ShardedStream: Sendable {
             case .streamGet: command.settings()
             case .streamScheduled:
                 command.askAll(
-                    limit: try StreamCommands.countOption(of: request, from: 4),
+                    limit: try request.countOption(from: 4),
                     isReversed: false)
             case .streamRedrive:
-                command.redrive(limit: try StreamCommands.countOption(of: request, from: 2))
+                command.redrive(limit: try request.countOption(from: 2))
             case .streamSet: try set(request)
             case .xrange: try command.range(request, isReversed: false)
             case .xrevrange: try command.range(request, isReversed: true)
@@ -364,5 +364,20 @@ extension CommandError {
 }
 
 extension Request {
-    var words: [[UInt8]] { (0..<count).map { copy($0) } }
+    package var words: [[UInt8]] { (0..<count).map { copy($0) } }
+}
+
+extension CommandError {
+    /// Seen only by the node that asks a partition.
+    package static let partitionGone = CommandError(
+        "GONE there is no such partition of a sharded stream")
+
+    package static let becameSharded = CommandError(
+        "TRYAGAIN the key has become a sharded stream; nothing was done")
+
+    package static func shardedStream(_ key: Span<UInt8>) -> CommandError {
+        CommandError(
+            "CROSSSLOT '\(String(decoding: [UInt8](copying: key), as: UTF8.self))' is a sharded stream: "
+                + "this can't be done with it here, as its entries are in several slots")
+    }
 }

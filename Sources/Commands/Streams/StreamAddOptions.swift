@@ -2,14 +2,14 @@ import Keyspace
 import RESP
 
 /// The arguments of `XADD` and `XTRIM` behind the key: options, and of `XADD` the ID.
-struct StreamAddOptions {
-    enum Command {
+package struct StreamAddOptions {
+    package enum Command {
         case xadd
         case xtrim
     }
 
     /// The ID of a new entry, as the request has it.
-    enum NewID {
+    package enum NewID {
         /// `*`
         case automatic
         /// `ms-*`
@@ -22,7 +22,8 @@ struct StreamAddOptions {
 
         /// The ID, which must be greater than the stream's last one and leave room for the scheduled entries: if one is
         /// due that isn't in the stream yet, the clock stands still for new IDs until it is.
-        func next(in stream: borrowing Stream, now: Int64) throws(CommandError) -> StreamID {
+        package func next(in stream: borrowing Stream, now: Int64) throws(CommandError) -> StreamID
+        {
             guard isAutomatic || !stream.isCapturing else {
                 throw .notOfCaptureStreams("an explicit ID")
             }
@@ -50,13 +51,13 @@ struct StreamAddOptions {
         }
     }
 
-    private(set) var trimming = StreamTrimming()
-    private(set) var createsStream = true
+    package private(set) var trimming = StreamTrimming()
+    package private(set) var createsStream = true
     /// Where the producer is named, whose entry is to be added once only.
-    private(set) var producerIndex: Int?
+    package private(set) var producerIndex: Int?
     /// `IDMPAUTO`: the entry's fields tell whether it was added before, and not an ID behind the producer.
     private var isKnownByFields = false
-    private(set) var id = NewID.automatic
+    package private(set) var id = NewID.automatic
     /// When the entry is to enter the stream; `nil`: at once.
     private var due: EntryTime?
     /// Where the ID is; the fields come behind it.
@@ -64,7 +65,7 @@ struct StreamAddOptions {
     private var removalLimit: Int64?
     private var hasReferences = false
 
-    init(
+    package init(
         parsing request: borrowing Request, _ command: Command, nodeSize: StreamNodeSize = .standard
     ) throws(CommandError) {
         // The usual request has no options.
@@ -87,7 +88,7 @@ struct StreamAddOptions {
     }
 
     /// When the entry enters the stream; `nil`: now.
-    func due(now: Int64) -> Int64? {
+    package func due(now: Int64) -> Int64? {
         switch due {
         case nil: nil
         case .after(let milliseconds): now + milliseconds
@@ -96,12 +97,12 @@ struct StreamAddOptions {
     }
 
     /// Whether entries may have to go.
-    var trims: Bool {
+    package var trims: Bool {
         if case .none = trimming.limit { false } else { true }
     }
 
     /// Where the names of the fields are, each with its value behind it.
-    func fieldIndices(of request: borrowing Request) -> StrideTo<Int> {
+    package func fieldIndices(of request: borrowing Request) -> StrideTo<Int> {
         stride(from: idIndex + 1, to: request.count, by: 2)
     }
 
@@ -122,7 +123,7 @@ struct StreamAddOptions {
     }
 
     /// What the producer's other entries are told from this one by.
-    func idempotentID(of request: borrowing Request) -> [UInt8] {
+    package func idempotentID(of request: borrowing Request) -> [UInt8] {
         guard let producerIndex else { return [] }
         guard isKnownByFields else { return request.copy(producerIndex + 1) }
         // Sums, since the order of the fields doesn't matter.

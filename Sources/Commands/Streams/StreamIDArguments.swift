@@ -6,13 +6,13 @@ extension StreamID {
     /// Reads `ms-seq`, or `ms` alone, which `sequence` completes.
     ///
     /// - Throws: The error to answer.
-    init(argument text: Span<UInt8>, sequence: UInt64 = 0) throws(CommandError) {
+    package init(argument text: Span<UInt8>, sequence: UInt64 = 0) throws(CommandError) {
         guard let id = StreamID(text, sequence: sequence) else { throw .invalidStreamID }
         self = id
     }
 
     /// The same; `nil` when `text` is no ID.
-    init?(_ text: Span<UInt8>, sequence: UInt64 = 0) {
+    package init?(_ text: Span<UInt8>, sequence: UInt64 = 0) {
         guard text.count <= Self.textByteLimit else { return nil }
         var dash = 0
         while dash < text.count, text[dash] != UInt8(ascii: "-") { dash += 1 }
@@ -31,7 +31,7 @@ extension StreamID {
     // MARK: Ranges
 
     /// The first ID of a range: `-`, `+`, an ID, or one behind `(`, which is not in the range itself.
-    static func start(of text: Span<UInt8>) throws(CommandError) -> StreamID {
+    package static func start(of text: Span<UInt8>) throws(CommandError) -> StreamID {
         guard isOpen(text) else { return try bound(text, sequence: 0) }
         guard let next = try StreamID(argument: text.extracting(1...)).next else {
             throw CommandError("ERR invalid start ID for the interval")
@@ -40,7 +40,7 @@ extension StreamID {
     }
 
     /// The last ID of a range, as ``start(of:)``.
-    static func end(of text: Span<UInt8>) throws(CommandError) -> StreamID {
+    package static func end(of text: Span<UInt8>) throws(CommandError) -> StreamID {
         guard isOpen(text) else { return try bound(text, sequence: .max) }
         let id = try StreamID(argument: text.extracting(1...), sequence: .max)
         guard let previous = id.previous else {
@@ -54,7 +54,9 @@ extension StreamID {
     }
 
     /// An ID, or `-` for the smallest, or `+` for the largest.
-    static func bound(_ text: Span<UInt8>, sequence: UInt64) throws(CommandError) -> StreamID {
+    package static func bound(_ text: Span<UInt8>, sequence: UInt64) throws(CommandError)
+        -> StreamID
+    {
         if text.is("-") { return smallest }
         if text.is("+") { return largest }
         return try StreamID(argument: text, sequence: sequence)
@@ -63,7 +65,7 @@ extension StreamID {
 
 extension Span<UInt8> {
     /// Whether this is one character only.
-    func `is`(_ character: Unicode.Scalar) -> Bool {
+    package func `is`(_ character: Unicode.Scalar) -> Bool {
         count == 1 && self[0] == UInt8(ascii: character)
     }
 
@@ -97,12 +99,12 @@ extension CommandError {
 extension Request {
     /// Checks that all arguments of `range` are IDs, so that a command can read them one by one while it
     /// changes something.
-    func checkStreamIDs(_ range: Range<Int>) throws(CommandError) {
+    package func checkStreamIDs(_ range: Range<Int>) throws(CommandError) {
         for index in range { _ = try StreamID(argument: self[index]) }
     }
 
     /// An argument that ``checkStreamIDs(_:)`` has looked at.
-    func streamID(_ index: Int) -> StreamID {
+    package func streamID(_ index: Int) -> StreamID {
         guard let id = StreamID(self[index]) else {
             preconditionFailure("argument \(index) is no ID, and was not checked")
         }

@@ -1,13 +1,13 @@
 import Keyspace
 
 /// A stream's ID as text, `ms-seq`, without an allocation.
-struct StreamIDText {
+package struct StreamIDText {
     private static let byteCount = 41
 
     private var characters = InlineArray<41, UInt8>(repeating: 0)
     private var first = byteCount
 
-    init(_ id: StreamID) {
+    package init(_ id: StreamID) {
         put(id.sequence)
         first -= 1
         characters[first] = UInt8(ascii: "-")
@@ -33,7 +33,7 @@ struct StreamIDText {
         first = index
     }
 
-    var bytes: Span<UInt8> {
+    package var bytes: Span<UInt8> {
         @_lifetime(borrow self)
         get { characters.span.extracting(first..<Self.byteCount) }
     }

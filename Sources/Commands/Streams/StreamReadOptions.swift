@@ -3,8 +3,8 @@ import Primitives
 import RESP
 
 /// The arguments of `XREAD` and `XREADGROUP`.
-struct StreamReadOptions {
-    enum Command {
+package struct StreamReadOptions {
+    package enum Command {
         case xread
         case xreadgroup
 
@@ -19,26 +19,28 @@ struct StreamReadOptions {
     }
 
     /// The most entries of each stream.
-    private(set) var count = Int.max
+    package private(set) var count = Int.max
     /// `MAXCOUNT` and `MAXSIZE`: the most entries and bytes of all streams together.
     private(set) var totalCount = Int.max
     private(set) var totalByteCount = Int.max
     /// How long to wait while there is nothing; 0: for ever, `nil`: not at all.
-    private(set) var waitMilliseconds: Int64?
+    package private(set) var waitMilliseconds: Int64?
     /// Where `BLOCK` is; of several the last one counts.
     private(set) var blockIndices: [Int] = []
     /// `CLAIM`: how long entries must be pending before they are taken from other consumers.
-    private(set) var claimedIdleTime: Int64?
+    package private(set) var claimedIdleTime: Int64?
     /// `NOACK`: entries don't become pending.
-    private(set) var needsNoAcknowledgement = false
+    package private(set) var needsNoAcknowledgement = false
     /// Where the group's name is; the consumer's is behind it.
-    private(set) var groupIndex = 0
+    package private(set) var groupIndex = 0
     /// Where the keys are; the IDs are behind them, one for each.
-    private(set) var keys = 0..<0
+    package private(set) var keys = 0..<0
     private let command: Command
     private let knowsTotals: Bool
 
-    init(parsing request: borrowing Request, _ command: Command, level: UInt16 = ApplyLevel.newest)
+    package init(
+        parsing request: borrowing Request, _ command: Command, level: UInt16 = ApplyLevel.newest
+    )
         throws(CommandError)
     {
         (self.command, knowsTotals) = (command, level >= ApplyLevel.batchCommands)
@@ -56,15 +58,15 @@ struct StreamReadOptions {
         count = min(count, totalCount)
     }
 
-    var hasTotals: Bool { totalCount < .max || totalByteCount < .max }
+    package var hasTotals: Bool { totalCount < .max || totalByteCount < .max }
 
-    var budget: StreamReadBudget {
+    package var budget: StreamReadBudget {
         StreamReadBudget(
             count: totalCount, byteCount: totalByteCount, hasClaimFields: claimedIdleTime != nil)
     }
 
     /// Where the ID of the stream is whose key is at `index`.
-    func idIndex(ofKey index: Int) -> Int { index + keys.count }
+    package func idIndex(ofKey index: Int) -> Int { index + keys.count }
 
     /// Takes the option at `index`; returns where the next one is.
     private mutating func takeOption(
@@ -143,5 +145,21 @@ extension CommandError {
     fileprivate static func onlyForGroups(_ option: String) -> CommandError {
         CommandError(
             "ERR The \(option) option is only supported by XREADGROUP. You called XREAD instead.")
+    }
+}
+
+extension Request {
+    /// Reads `[COUNT count]`, which may be there more than once.
+    package func countOption(from start: Int) throws(CommandError) -> Int {
+        var limit = Int.max
+        var index = start
+        while index < count {
+            guard self[index].equalsIgnoringCase("count"), index + 1 < count else {
+                throw .syntax
+            }
+            limit = Int(max(try self[index + 1].integerArgument(), 0))
+            index += 2
+        }
+        return limit
     }
 }

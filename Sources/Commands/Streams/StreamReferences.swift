@@ -3,14 +3,14 @@ import RESP
 
 /// What becomes of an entry's references, which are the places where groups have it as pending, when it is to be
 /// removed.
-enum StreamReferences {
+package enum StreamReferences {
     case keep
     case remove
     /// Only entries go that all groups have read and acknowledged.
     case respect
 
     /// The work of looking for references to so many entries.
-    func work(for count: Int, in stream: borrowing Stream) -> Int {
+    package func work(for count: Int, in stream: borrowing Stream) -> Int {
         self == .keep ? 0 : count * stream.groupCount * 64
     }
 
@@ -30,13 +30,13 @@ enum StreamReferences {
 
 extension Stream {
     /// Whether a group has something of the entry with `id`.
-    func isPending(_ id: StreamID) -> Bool {
+    package func isPending(_ id: StreamID) -> Bool {
         for group in 0..<groupCount where self[group: group].keeps(id) { return true }
         return false
     }
 
     /// Removes an entry, if `references` allow it.
-    mutating func remove(_ id: StreamID, _ references: StreamReferences) -> StreamRemoval {
+    package mutating func remove(_ id: StreamID, _ references: StreamReferences) -> StreamRemoval {
         switch references {
         case .keep: break
         case .remove:
@@ -49,7 +49,7 @@ extension Stream {
 }
 
 /// What became of an entry that `XDELEX` or `XACKDEL` was to remove; its number is answered.
-enum StreamRemoval: Int {
+package enum StreamRemoval: Int {
     case noEntry = -1
     case removed = 1
     case stillNeeded = 2
@@ -57,12 +57,12 @@ enum StreamRemoval: Int {
 
 /// The arguments of `XDELEX` and `XACKDEL` behind key and group: `[KEEPREF|DELREF|ACKED] IDS count id …`, in any
 /// order.
-struct StreamRemovalOptions {
-    private(set) var references = StreamReferences.keep
+package struct StreamRemovalOptions {
+    package private(set) var references = StreamReferences.keep
     /// Where the IDs are.
-    private(set) var ids = 0..<0
+    package private(set) var ids = 0..<0
 
-    init(parsing request: borrowing Request, from start: Int) throws(CommandError) {
+    package init(parsing request: borrowing Request, from start: Int) throws(CommandError) {
         var hasReferences = false
         var index = start
         while index < request.count {

@@ -3,21 +3,21 @@ import Primitives
 import RESP
 
 /// The arguments of `STREAM.SET` behind the key. What isn't named stays as it is.
-struct StreamSettings {
-    private(set) var retention: StreamRetention
+package struct StreamSettings {
+    package private(set) var retention: StreamRetention
     /// Where the group is named that is to be a work queue.
-    private(set) var groupIndex: Int?
-    private(set) var queue = WorkQueueSettings()
+    package private(set) var groupIndex: Int?
+    package private(set) var queue = WorkQueueSettings()
     /// `PARTITIONS count BY field`: where it is, and what it says.
-    private(set) var partitions: (index: Int, count: Int, field: [UInt8])?
+    package private(set) var partitions: (index: Int, count: Int, field: [UInt8])?
 
-    private(set) var capture: CaptureRule?
+    package private(set) var capture: CaptureRule?
     /// Where the prefix of `CAPTURE` is.
-    private(set) var prefixIndex: Int?
+    package private(set) var prefixIndex: Int?
     /// Whether the request has `CAPTURE` or `NOCAPTURE`.
-    private(set) var namesCapture = false
+    package private(set) var namesCapture = false
     /// Whether the request has an option of ``ApplyLevel/streamOptions``.
-    private(set) var hasOptions = false
+    package private(set) var hasOptions = false
 
     private static let nameByteLimit = 1 << 10
     private static let largest: Int64 = 1 << 53
@@ -29,7 +29,7 @@ struct StreamSettings {
     ///   - level: Options of a higher apply level are unknown, as they are to an older release.
     ///   - findQueue: The present settings of the group with a name; `nil` where it isn't a work queue.
     /// - Throws: What is wrong with the arguments.
-    init(
+    package init(
         parsing request: borrowing Request, _ retention: StreamRetention,
         capture: CaptureRule? = nil, level: UInt16 = ApplyLevel.newest,
         findQueue: (Span<UInt8>) -> WorkQueueSettings?
@@ -251,7 +251,7 @@ extension CommandError {
     static let shardedCapture = CommandError("ERR a sharded stream can't capture events")
 
     /// The refusal of what could leave a capture stream without an ID for its next event.
-    static func notOfCaptureStreams(_ subject: String) -> CommandError {
+    package static func notOfCaptureStreams(_ subject: String) -> CommandError {
         CommandError("ERR \(subject) can't be used with a stream that captures events")
     }
 

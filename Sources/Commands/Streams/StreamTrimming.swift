@@ -1,7 +1,7 @@
 import Keyspace
 
 /// Which entries `XTRIM` and `XADD` remove: the first ones, as long as there are too many or they are too old.
-struct StreamTrimming {
+package struct StreamTrimming {
     enum Limit {
         case none
         case count(Int)
@@ -27,7 +27,7 @@ struct StreamTrimming {
     /// An approximate trimming leaves some, as in Redis, which then removes whole nodes only. Here there are none:
     /// it goes by where they would begin if each had been filled up to ``nodeSize``, which
     /// follows from the state that all replicas share.
-    func excess(in stream: borrowing Stream) -> Int {
+    package func excess(in stream: borrowing Stream) -> Int {
         let excess: Int
         switch limit {
         case .none: return 0
@@ -43,12 +43,12 @@ struct StreamTrimming {
 
     /// Whether trimming visits entries one by one: for their references, or for a script's undo log.
     @inline(__always)
-    func mayTakeLong(_ context: borrowing ExecutionContext) -> Bool {
+    package func mayTakeLong(_ context: borrowing ExecutionContext) -> Bool {
         references != .keep || context.isInScript
     }
 
     /// Announces the work of trimming a stream after `addedCount` more entries.
-    func announce(
+    package func announce(
         for stream: borrowing Stream, adding addedCount: Int, _ context: inout ExecutionContext
     ) throws(CommandError) {
         guard context.inlineWork < .max else { return }
@@ -90,7 +90,7 @@ struct StreamTrimming {
     ///   - report: Is told what was looked at.
     /// - Returns: How many went.
     /// - Complexity: O(log n), but for entries that groups refer to, where that matters.
-    func trim(_ stream: inout Stream, _ report: inout CommandReport) -> Int {
+    package func trim(_ stream: inout Stream, _ report: inout CommandReport) -> Int {
         let excess = excess(in: stream)
         guard excess > 0 else { return 0 }
         var work = 0
@@ -178,5 +178,16 @@ struct StreamTrimming {
             }
         }
         return count
+    }
+}
+
+extension Stream {
+    /// See ``CommandReport/work``.
+    package static let workByEntry = 256
+
+    /// How many entries `range` has.
+    package func count(in range: ClosedRange<StreamID>) -> Int {
+        let end = range.upperBound.next.map { position(of: $0) } ?? count
+        return range.lowerBound == .smallest ? end : end - position(of: range.lowerBound)
     }
 }

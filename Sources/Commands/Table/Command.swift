@@ -71,6 +71,7 @@ package final class Command: Sendable {
     package let splitting: Splitting?
     package let shardedUse: ShardedUse
     package let storeOperation: StorePlan.Operation?
+    package let indexUse: IndexUse?
     package let body: Body
     package let wholeBody: WholeBody?
     package let subcommands: [Command]
@@ -98,11 +99,12 @@ package final class Command: Sendable {
     ///   - splitting: How a request with keys in several slots is merged; `nil` refuses it.
     ///   - sharded: What it does with a sharded stream.
     ///   - store: What a subcommand of `SCRIPT` or `FUNCTION` asks of the shards.
+    ///   - index: What an `FT.*` command does with the keys of its index.
     ///   - body: What runs it.
     ///   - wholeBody: What runs it on a whole database.
     ///   - subcommands: The rows of a container.
     @inline(never)
-    init(
+    package init(
         _ line: String, _ summary: String, since: String, group: CommandGroup,
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,
         tips: String = "", categories: CommandCategories? = nil, arity: Int? = nil,
@@ -110,7 +112,7 @@ package final class Command: Sendable {
         differs: String? = nil, does behavior: CommandBehavior, traits: [CommandTrait] = [],
         rights: CommandNeeds.Peculiarity = .none, splitting: Splitting? = nil,
         sharded: ShardedUse = .refused, store: StorePlan.Operation? = nil,
-        body: Body, wholeBody: WholeBody? = nil, subcommands: [Command] = []
+        index: IndexUse? = nil, body: Body, wholeBody: WholeBody? = nil, subcommands: [Command] = []
     ) {
         let syntax = SyntaxLine(of: line)
         name = syntax.names[syntax.names.count - 1]
@@ -123,6 +125,7 @@ package final class Command: Sendable {
         block = BlockOption(of: syntax)
         (self.behavior, self.traits, self.rights) = (behavior, traits, rights)
         (self.splitting, shardedUse, storeOperation) = (splitting, sharded, store)
+        indexUse = index
         self.body = body
         self.wholeBody = wholeBody
         self.subcommands = subcommands
@@ -145,10 +148,11 @@ package final class Command: Sendable {
     }
 
     /// ``CommandDocumentation/differs`` of a command that was never compared with a Redis server.
-    static let followsDocumentation = "Follows Redis's documentation; not compared with a server."
+    package static let followsDocumentation =
+        "Follows Redis's documentation; not compared with a server."
 
     /// A command that only has subcommands.
-    static func container(
+    package static func container(
         _ name: String, _ summary: String, since: String, group: CommandGroup,
         body: SessionCommand, _ subcommands: [Command]
     ) -> Command {

@@ -29,20 +29,20 @@ package struct CommandBehavior: Sendable {
     package var misses = MissRule.none
     package var accessesData = true
 
-    static func read(
+    package static func read(
         _ duration: Duration, _ reach: Reach, _ replica: Replica, misses: MissRule = .all
     ) -> Self {
         Self(duration: duration, reach: reach, replica: replica, misses: misses)
     }
 
-    static func write(
+    package static func write(
         _ duration: Duration, _ reach: Reach, _ events: KeyEventRule, misses: MissRule = .none
     ) -> Self {
         Self(duration: duration, reach: reach, events: events, misses: misses)
     }
 
     /// For commands without a ``ReadBody`` or ``WriteBody``: connection state, administration and pub/sub.
-    static func server(_ duration: Duration) -> Self {
+    package static func server(_ duration: Duration) -> Self {
         Self(duration: duration, accessesData: false)
     }
 }

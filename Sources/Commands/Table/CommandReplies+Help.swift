@@ -27,7 +27,7 @@ extension CommandReplies {
 
 extension Command {
     /// The row of a container's `HELP`.
-    static func help(
+    package static func help(
         of container: String, since: String = "5.0.0",
         _ group: CommandGroup = .server, level: UInt16? = nil,
         body: SessionCommand = .help

@@ -2,20 +2,7 @@ import RESP
 
 /// All commands, found by name in a few nanoseconds.
 package struct CommandTable: Sendable {
-    package static let standard = CommandTable(
-        [
-            StringCommands.rows, KeyCommands.rows, ObjectCommands.rows, HashCommands.rows,
-            StreamCommands.rows, LockCommands.rows, RateCommands.rows, CacheCommands.rows,
-            SessionCommands.rows, TransactionCommands.rows, AdminCommands.rows, BackupCommands.rows,
-            SpreadCommands.rows,
-            SyncCommands.rows,
-            SaveCommands.rows,
-            ListCommands.rows, SetCommands.rows, MemberTTLCommands.rows, SortedSetCommands.rows,
-            BitmapCommands.rows,
-            HyperLogLogCommands.rows, GeoCommands.rows, SortCommands.rows, DumpCommands.rows,
-            ScriptCommands.rows, MessageCommands.rows, UserCommands.rows, JSONCommands.rows,
-            SearchCommands.rows,
-        ].flatMap { $0 })
+    package static let standard = CommandTable(CommandCatalog.linked.rows)
 
     /// The longest name there may be.
     private static let nameByteLimit = 24

@@ -9,7 +9,7 @@ package enum DestinationOption: String, Sendable {
     case georadiusbymember
 
     /// The index at which the command's options begin.
-    var firstOption: Int {
+    package var firstOption: Int {
         switch self {
         case .sort: 2
         case .georadius: 6
@@ -43,14 +43,14 @@ package enum DestinationOption: String, Sendable {
     }
 
     /// A write that is also given the index of its destination.
-    typealias StoreBody =
+    package typealias StoreBody =
         @Sendable (
             inout Keyspace, borrowing Request, Int, inout ExecutionContext, inout ReplyWriter
         )
         throws(CommandError) -> Void
 
     /// The body of a command that is a read unless the request has a destination.
-    func body(
+    package func body(
         read: @escaping ReadBody, store: @escaping StoreBody, weigh: @escaping WeighBody
     ) -> Command.Body {
         .write(

@@ -1,6 +1,6 @@
 /// The rows of `MULTI` and what belongs to it. How a transaction runs: docs/decisions/0024.
-enum TransactionCommands {
-    static let rows: [Command] = [
+package enum TransactionCommands {
+    package static let rows: [Command] = [
         OnceCommand.row,
         Command(
             "MULTI", "Begins a transaction: what follows is queued until `EXEC`.",

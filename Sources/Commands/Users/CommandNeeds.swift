@@ -10,8 +10,8 @@ struct KeyAccess: OptionSet, Sendable {
 }
 
 /// Which rights on keys and channels a command needs; from its row's ``KeySpecification``.
-struct CommandNeeds: Sendable {
-    enum Peculiarity {
+package struct CommandNeeds: Sendable {
+    package enum Peculiarity {
         case none
         /// It is allowed to everybody, as `AUTH` is.
         case free

@@ -1,13 +1,13 @@
 import Primitives
 
 /// The rows of `ACL`.
-enum UserCommands {
+package enum UserCommands {
     private static let everywhere = """
         The change is cluster-wide and persists across restarts. The reply waits up to a second \
         for all nodes to apply it.
         """
 
-    static let rows: [Command] = [
+    package static let rows: [Command] = [
         Command(
             "ACL", "Commands about users and their rights.", since: "6.0.0", group: .server,
             complexity: "Depends on the subcommand.", flags: [], arity: -2, level: ApplyLevel.users,

@@ -66,8 +66,8 @@ enum ConnectionCommands {
         guard services.cluster.directory.level >= ApplyLevel.json else {
             return services.connections.writer.array(0)
         }
-        services.connections.writer.array(2)
-        for (name, version) in [JSONCommands.module, SearchCommands.module] {
+        services.connections.writer.array(CommandCatalog.linked.modules.count)
+        for (name, version) in CommandCatalog.linked.modules {
             services.connections.writer.map(4)
             services.connections.writer.pair("name", name)
             services.connections.writer.pair("ver", version)

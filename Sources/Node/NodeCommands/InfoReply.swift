@@ -43,7 +43,7 @@ struct InfoReply {
     private func moduleSection() -> InfoSection {
         var section = InfoSection(name: "Modules")
         guard cluster.directory.level >= ApplyLevel.json else { return section }
-        for (name, version) in [JSONCommands.module, SearchCommands.module] {
+        for (name, version) in CommandCatalog.linked.modules {
             section.add(
                 "module",
                 "name=\(name),ver=\(version),api=1,filters=0,usedby=[],using=[],options=[]")

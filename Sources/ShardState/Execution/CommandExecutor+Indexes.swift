@@ -30,7 +30,7 @@ extension CommandExecutor {
         of request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext
     ) throws(CommandError) {
         guard let number = context.database.number else { return }
-        let keys = try SearchCommands.keysToDelete(
+        let keys = try IndexChanges.keysToDelete(
             by: request, in: machine.numberedDatabases[number].keyspace, &context)
         context.inlineWork = .max
         var frame = RequestFrame()

@@ -182,7 +182,7 @@ package struct DispatchTable: Sendable {
     package private(set) var commands: [Command] = []
     package private(set) var bodies: [Bodies] = []
     package private(set) var heard: [Heard] = []
-    /// Where the rows of ``PartitionRequests``, ``StoreRequests``, ``MessageCommands/nodeRows``, ``KeyLoanStep`` and
+    /// Where the rows of ``CommandCatalog/partitionRows``, ``StoreRequests``, ``MessageCommands/nodeRows``, ``KeyLoanStep`` and
     /// ``CaptureRequests`` are.
     private var partitionRows = 0..<0
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
@@ -194,8 +194,8 @@ package struct DispatchTable: Sendable {
             rows[index].subcommands = Int16(range.lowerBound)..<Int16(range.upperBound)
         }
         let firstPartitionRow = rows.count
-        for row in PartitionRequests.rows + StoreRequests.rows + MessageCommands.nodeRows
-            + KeyLoanStep.rows + CaptureRequests.rows
+        for row in CommandCatalog.linked.partitionRows + StoreRequests.rows
+            + MessageCommands.nodeRows + KeyLoanStep.rows + CaptureRequests.rows
         {
             append(row)
         }
@@ -291,7 +291,7 @@ package struct DispatchTable: Sendable {
         row.isScriptOrFlush = runsScript || command.sessionCommand == .flushdb
         row.isMessage = message?.isPublishing == true
         row.drawsAtRandom = command.traits.contains(.drawsAtRandom)
-        row.indexUse = IndexUse(command)
+        row.indexUse = command.indexUse
         row.alwaysBlocks = command.block?.isMandatory == true
         // Releases whose `STREAM.SET` never grows apply it whatever the budget.
         row.isBudgeted =
@@ -371,7 +371,7 @@ package struct DispatchTable: Sendable {
         return rows[row].carriesRights ? row : nil
     }
 
-    /// The row of the ``PartitionRequests`` or ``StoreRequests`` that `word` names.
+    /// The row of the ``CommandCatalog/partitionRows`` or ``StoreRequests`` that `word` names.
     package func partitionRow(_ word: Span<UInt8>) -> Int? {
         partitionRows.first { word.equalsIgnoringCase(text: commands[$0].name) }
     }

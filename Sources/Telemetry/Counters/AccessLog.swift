@@ -1,4 +1,3 @@
-import Commands
 import Primitives
 import RESP
 
@@ -6,11 +5,6 @@ import RESP
 package struct AccessLog: Sendable {
     package enum Reason: String, CaseIterable, Sendable {
         case auth, command, key, channel
-
-        package init(_ denial: Denial) {
-            self =
-                denial.reason == .command ? .command : denial.reason == .channel ? .channel : .key
-        }
     }
 
     package enum Context: String, Sendable {

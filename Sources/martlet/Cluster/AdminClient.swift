@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import Dispatch
 import EventLoop
 import FoundationEssentials

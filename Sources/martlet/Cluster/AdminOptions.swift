@@ -1,4 +1,5 @@
 import ArgumentParser
+import CommandLineSupport
 import Primitives
 
 /// How a command reaches an admin listener.

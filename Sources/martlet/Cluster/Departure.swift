@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import FoundationEssentials
 import Glibc
 import Primitives

@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 
 /// `martlet cluster remove NODE`: a node gives its copies to the others, and leaves.
 struct ClusterRemoveCommand: ParsableCommand {

@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 import Glibc
 
 /// `martlet cluster init`: bootstraps nodes that have `cluster.bootstrap = "manual"`.

@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 import Glibc
 
 /// `martlet cluster prefixes`: has a node observe database 0, and prints its report.

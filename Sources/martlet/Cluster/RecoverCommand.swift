@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 import FoundationEssentials
 import Glibc
 

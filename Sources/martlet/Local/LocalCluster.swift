@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import EventLoop
 import FoundationEssentials
 import Glibc

@@ -1,4 +1,5 @@
 import ArgumentParser
+import CommandLineSupport
 
 /// `martlet local …`: a cluster of processes on this machine, to try and to test with.
 struct LocalCommand: ParsableCommand {

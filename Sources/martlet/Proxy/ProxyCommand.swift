@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 import EventLoop
 import FoundationEssentials
 import Glibc
@@ -101,7 +102,7 @@ struct ProxyCommand: ParsableCommand {
             .joined(separator: " and ")
         log(
             .info,
-            "martlet \(Martlet.versionAndCommit) proxy \(runtime.id) started on \(address), pid \(getpid())"
+            "martlet \(Program.versionAndCommit) proxy \(runtime.id) started on \(address), pid \(getpid())"
         )
         ServiceManager.notifyReady()
         if case .stopped(let reason) = runtime.run() {

@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import ControlPlane
 import EventLoop
 import HTTP
@@ -28,7 +29,7 @@ struct ProxyStatusSource: StatusSource {
         guard let process = ProcessMeasures.current(startMilliseconds: startedAt.wallMilliseconds)
         else { throw RuntimeStatusSource.NoAnswer() }
         return MetricsText.page(
-            ofProxy: try await status(), report, process, name: name, version: Martlet.version,
+            ofProxy: try await status(), report, process, name: name, version: Program.version,
             certificateDayCount: credentials.current.certificateDayCount,
             certificateEnd: credentials.current.context?.expiry)
     }

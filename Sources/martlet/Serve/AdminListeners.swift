@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import ControlPlane
 import EventLoop
 import Primitives

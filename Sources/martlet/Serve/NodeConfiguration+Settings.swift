@@ -1,3 +1,4 @@
+import CommandLineSupport
 import NodeProtocol
 import Primitives
 import Runtime
@@ -16,7 +17,7 @@ extension NodeConfiguration {
             log: log)
         exportRDB = { SyncExport.run($0, over: $1, log: log) }
         if settings.limits.maxMemoryByteCount == nil { availableMemory = .current() }
-        serverVersion = Martlet.version
-        serverCommit = Martlet.commit
+        serverVersion = Program.version
+        serverCommit = Program.commit
     }
 }

@@ -5,6 +5,7 @@ import EventLoop
 import Glibc
 import NodeProtocol
 import Primitives
+import RDB
 import Runtime
 import Sessions
 

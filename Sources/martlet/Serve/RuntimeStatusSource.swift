@@ -1,4 +1,5 @@
 import Admin
+import CommandLineSupport
 import ControlPlane
 import EventLoop
 import Primitives
@@ -84,7 +85,7 @@ struct RuntimeStatusSource: StatusSource {
         node.droppedHistoryByteCount = runtime.droppedHistoryByteCount
         node.certificateDayCount = credentials.current.certificateDayCount
         node.certificateEnd = credentials.current.context?.expiry
-        return MetricsText.page(reports, node, version: Martlet.version)
+        return MetricsText.page(reports, node, version: Program.version)
     }
 
     func request(_ wish: ClusterWish) async throws -> String? {
@@ -138,3 +139,5 @@ struct RuntimeStatusSource: StatusSource {
         }
     }
 }
+
+extension NodeRuntime: ClusterSurveyor {}

@@ -1,5 +1,6 @@
 import Admin
 import ArgumentParser
+import CommandLineSupport
 import EventLoop
 import FoundationEssentials
 import Glibc
@@ -8,6 +9,7 @@ import NodeProtocol
 import Primitives
 import Runtime
 import Settings
+import Telemetry
 
 /// `martlet serve`: runs a node until it is asked to stop.
 struct ServeCommand: ParsableCommand {
@@ -126,7 +128,7 @@ private struct NodeServer {
         }
         let credentials = try watchCredentials(of: settings, log: log)
         logger.info(
-            "martlet \(Martlet.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
+            "martlet \(Program.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
         for warning in credentials.current.warnings { log(.warning, warning) }
         for line in redis.summary { log(.info, line) }
@@ -183,7 +185,8 @@ private struct NodeServer {
         // A port that stays unusable ends the node after recovery.
         try? admin.serve(
             from: RecoveryStatusSource(
-                status: status, settings: settings, startedAt: startedAt, version: Martlet.version))
+                status: status, settings: settings, startedAt: startedAt, version: Program.version,
+                measureProcess: ProcessMeasures.current))
         if let line = progressLog.line(StatusReport.Progress(status.progress), now: .now) {
             logger.info("node \(status.nodeID.label(named: settings.nodeName)) \(line)")
         }

@@ -2,6 +2,7 @@ import Admin
 import Backup
 import Commands
 import NodeProtocol
+import RDB
 import Runtime
 import Sessions
 

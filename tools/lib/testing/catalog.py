@@ -61,6 +61,8 @@ SYSTEM_PATHS = {
     "tools/chart": "chart",
     "tools/dev-build": "runner_commands",
     "tools/dev-test": "runner_commands",
+    "tools/lib/completions.py": "package",
+    "tools/lib/manual.py": "package",
     "tools/lib/partitions": "partitions",
     "tools/lib/testing": "runner_commands",
     "tools/package": "containers package",

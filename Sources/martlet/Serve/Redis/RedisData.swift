@@ -1,6 +1,7 @@
 import Admin
 import Backup
 import Client
+import CommandLineSupport
 import EventLoop
 import Glibc
 import NodeProtocol

@@ -1,0 +1,86 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+import Search
+
+extension SearchCommands {
+    /// Counts include keys that have expired and are not removed yet, as that of `DBSIZE` does.
+    static let info: ReadBody = { keyspace, request, context, reply throws(CommandError) in
+        let index = try context.index(of: request, in: keyspace, else: .unknownIndex)
+        let isFlat = request.count == 3 && request[2].equalsIgnoringCase("flat")
+        let isRESP2 = request.count == 3 && request[2].equalsIgnoringCase("resp2")
+        guard request.count == 2 || isFlat || isRESP2 else { throw .syntax }
+        let version = reply.version
+        defer { reply.version = version }
+        if isRESP2 { reply.version = .two }
+        // What a script or `ONCE` may store must be the same on all replicas, which differ in their progress and last failure.
+        let isReplicated = context.isInScript || context.isReplyKept
+        _ = try SearchCall(index, needsAllKeys: isReplicated, in: keyspace, &context)
+        let definition = index.definition
+        context.report.add(commonWork: 1024 + 64 * definition.words.count)
+        reply.map(11)
+        reply.simple("index_name")
+        reply.bulk(definition.name)
+        reply.simple("index_options")
+        reply.array(definition.textOptions.count)
+        for option in definition.textOptions { reply.simple(option) }
+        reply.simple("index_definition")
+        if isFlat { reply.array(6) } else { reply.map(3) }
+        reply.simple("key_type")
+        reply.simple(definition.isJSON ? "JSON" : "HASH")
+        reply.simple("prefixes")
+        reply.array(definition.prefixes.count)
+        for prefix in definition.prefixes { reply.bulk(prefix) }
+        reply.simple("default_score")
+        reply.double(definition.score.shortText)
+        reply.simple("attributes")
+        reply.array(definition.fields.count)
+        for field in definition.fields { write(field, to: &reply) }
+        let counts = [
+            ("num_docs", index.documentCount), ("num_records", index.postingCount),
+            ("hash_indexing_failures", index.failureCount), ("indexing", index.isBuilt ? 0 : 1),
+        ]
+        for (name, count) in counts {
+            reply.simple(name)
+            reply.integer(count)
+        }
+        reply.simple("percent_indexed")
+        reply.double(index.builtShare.shortText)
+        reply.simple("total_index_memory_sz_mb")
+        reply.double((Double(index.byteCount) / 0x1p20).shortText)
+        let failure = isReplicated || index.failureCount == 0 ? nil : index.lastFailure
+        reply.simple("Index Errors")
+        reply.map(3)
+        reply.simple("indexing failures")
+        reply.integer(index.failureCount)
+        reply.simple("last indexing error")
+        reply.bulk(failure?.reason ?? "N/A")
+        reply.simple("last indexing error key")
+        reply.bulk(failure?.key ?? Array("N/A".utf8))
+    }
+
+    /// In RESP2 the flags follow the pairs; in RESP3 they are an array.
+    private static func write(_ field: IndexField, to reply: inout ReplyWriter) {
+        var pairs = [
+            ("identifier", field.identifier), ("attribute", field.name),
+            ("type", Array(field.kind.rawValue.utf8)),
+        ]
+        if field.kind == .tag { pairs.append(("SEPARATOR", field.separator.map { [$0] } ?? [])) }
+        pairs += field.details.map { ($0.name, $0.value) }
+        if reply.version == .three {
+            reply.map(pairs.count + 1)
+        } else {
+            reply.array(2 * pairs.count + field.flags.count)
+        }
+        for (name, value) in pairs {
+            reply.simple(name)
+            reply.bulk(value)
+        }
+        if reply.version == .three {
+            reply.simple("flags")
+            reply.array(field.flags.count)
+        }
+        for flag in field.flags { reply.simple(flag.rawValue) }
+    }
+}
