@@ -17,6 +17,5 @@ def assert_follower_matches_redis(*command: str | pathlib.Path) -> None:
         expected = output(port)
     assert expected[-1] == "[done]", expected
     with harness.cluster(3, (*harness.CALM, "cluster.shards=3", "node.loops=1")) as nodes:
-        nodes.wait_ready()
         actual = output(follower_port(nodes))
     assert actual == expected, "\n".join(difflib.unified_diff(expected, actual, "redis-server", "martlet", lineterm=""))

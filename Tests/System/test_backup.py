@@ -169,7 +169,6 @@ def comes_back_in_clusters_of_other_sizes():
     with folder() as place:
         file = place / "backup"
         with cluster(3, [SHARDED]) as nodes:
-            nodes.wait_ready()
             with plain(nodes) as client:
                 token = fill(client)
                 client.execute_command("STREAM.SET", "spread", "PARTITIONS", 4, "BY", "user")
@@ -188,7 +187,6 @@ def comes_back_in_clusters_of_other_sizes():
         assert "sharded" in said and "partition of a stream" in said, said
         assert "already exists" in run("backup", "--out", file, status=64)
         with cluster(1, [SHARDED, "cluster.shards=3", f"security.password={PASSWORD}"]) as nodes:
-            nodes.wait_ready()
             assert "password" in run("restore", file, "--connect", address(nodes), status=64)
             refusal = run("restore", file, "--connect", address(nodes), password="another", status=64)
             assert "authentication failed" in refusal, refusal
@@ -196,7 +194,6 @@ def comes_back_in_clusters_of_other_sizes():
             with plain(nodes, password=PASSWORD) as client:
                 assert client.dbsize() > 700
         with cluster(3, [SHARDED, "cluster.shards=7"]) as nodes:
-            nodes.wait_ready()
             run("restore", file, "--connect", address(nodes, 3))
             check_restored(nodes, expected, seen, token)
             assert "has" in run("restore", file, "--connect", address(nodes), status=64)
@@ -207,7 +204,6 @@ def comes_back_in_clusters_of_other_sizes():
 def goes_on_without_a_node():
     """a backup goes on when the node that it copies from is killed"""
     with folder() as place, cluster(3, [SHARDED]) as nodes:
-        nodes.wait_ready()
         with plain(nodes) as client:
             for number in range(300):
                 client.set(f"block:{number}", os.urandom(100_000))
@@ -240,13 +236,11 @@ def full_memory():
     """a backup that was taken while memory was full is restored whole, with its limit"""
     with folder() as place:
         with cluster(1) as nodes:
-            nodes.wait_ready()
             with plain(nodes) as client:
                 client.mset({f"key:{number}": "v" * 10_000 for number in range(300)})
                 client.config_set("maxmemory", "1mb")
             run("backup", "--connect", address(nodes), "--out", place / "backup")
         with cluster(1) as nodes:
-            nodes.wait_ready()
             run("restore", place / "backup", "--connect", address(nodes))
             with plain(nodes) as client:
                 assert client.dbsize() == 300
@@ -257,7 +251,6 @@ def full_memory():
 def finds_damage():
     """a file that is cut off or changed is refused before anything is restored"""
     with folder() as place, cluster(1, [SHARDED]) as nodes:
-        nodes.wait_ready()
         with plain(nodes) as client:
             client.mset({f"key:{number}": number for number in range(1000)})
         file = place / "backup"
@@ -277,7 +270,6 @@ def finds_damage():
 def streams():
     """--out - writes the backup to standard output, also when a node is lost meanwhile"""
     with folder() as place, cluster(3, [SHARDED]) as nodes:
-        nodes.wait_ready()
         with plain(nodes) as client:
             for number in range(200):
                 client.set(f"block:{number}", os.urandom(100_000))
@@ -309,12 +301,10 @@ def keeps_database_zero(kinds):
     kind, other = kinds
     with folder() as place:
         with cluster(1, [f"plain.database0={kind}"]) as nodes:
-            nodes.wait_ready()
             with plain(nodes) as client:
                 client.set("a", 1)
             run("backup", "--connect", address(nodes), "--out", place / "backup")
         with cluster(1, [f"plain.database0={other}"]) as nodes:
-            nodes.wait_ready()
             for more in ([], ["--replace"]):
                 said = run("restore", place / "backup", "--connect", address(nodes), *more, status=64)
                 assert f'plain.database0 = "{kind}"' in said, said

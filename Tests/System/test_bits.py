@@ -150,7 +150,6 @@ def limits(ours, _):
 
 
 with cluster(1, ["durability=periodic"]) as nodes, redis_server() as (redis_port, _):
-    nodes.wait_ready()
     port = nodes.nodes[0]["plain_port"]
     with RawClient("127.0.0.1", port) as martlet, RawClient("127.0.0.1", redis_port) as judge:
         suite.check_all(martlet, judge)

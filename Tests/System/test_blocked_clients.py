@@ -25,7 +25,6 @@ WAITS = {
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, [*harness.CALM, "cluster.shards=1", "cluster.balance=false"]) as made:
-        made.wait_ready()
         with connect(made, 1) as client:
             harness.wait_until(lambda: client.run("LPOP", "none") == b"$-1\r\n", 20, "lists work")
         yield made

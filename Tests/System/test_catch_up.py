@@ -120,7 +120,6 @@ def peak_memory(nodes, number):
 
 def test_restart_does_not_hold_the_log_beside_the_data():
     with harness.cluster(1, [*SETTINGS[:-1], "journal.snapshot-after=1GB"]) as nodes:
-        nodes.wait_ready()
         with client_of(nodes, 1) as client:
             for block in range(400):
                 client.mset({f"{block % 200}:{number}": b"%4d" % block * 250 for number in range(1000)})

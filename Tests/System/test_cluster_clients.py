@@ -60,7 +60,6 @@ def kill(node):
 @contextlib.contextmanager
 def cluster(shards, *settings):
     with harness.cluster(3, (*SETTINGS, f"cluster.shards={shards}", *settings)) as nodes:
-        nodes.wait_ready()
         harness.wait_until(lambda: sum(bool(keys_led_by(node)) for node in nodes.nodes) == min(shards, 3), 30, "leaders are spread")
         yield nodes
 

@@ -21,7 +21,6 @@ through = pytest.mark.parametrize("source", [FOLLOWER, PROXY], ids=["follower", 
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 
@@ -130,7 +129,6 @@ def test_a_paused_write_is_killed_with_its_client(ports, connect):
 
 def test_clients_that_leave_a_pause_do_not_lock_others_out():
     with harness.cluster(1, ["cluster.shards=1", "node.loops=1", "limits.max-clients=20"]) as single:
-        single.wait_ready()
         port = single.nodes[0]["plain_port"]
         with Client(port) as admin:
             pause(admin, 600_000, "WRITE")

@@ -156,7 +156,6 @@ def kept(nodes):
             client.zadd(f"zset{size}", {member: number % 1000 / 7 for number, member in enumerate(members)})
         expected = contents(client)
     with folder() as path, cluster(1) as other:
-        other.wait_ready()
         for command, target in ((["backup", "--out"], nodes), (["restore"], other)):
             done = subprocess.run([MARTLET, *command, path / "file", "--connect",
                                    f"127.0.0.1:{target.nodes[0]['cluster_port']}"], capture_output=True, text=True)

@@ -325,7 +325,6 @@ def moves(_nodes, browser, _disk):
     """a copy that moves is shown with how far it is, and the cluster is well meanwhile"""
     settings = ("cluster.shards=1", "cluster.shards-per-node=0", "cluster.join-delay=0s", "cluster.move-rate=1mb", "limits.entry-cache=1mb")
     with cluster(3, settings) as nodes:
-        nodes.wait_ready()
         with client_of(nodes, 1) as client:
             for number in range(150):
                 client.set(f"key:{number}", "x" * 200_000)

@@ -21,7 +21,6 @@ def test_the_checker(runs, complaint):
 @pytest.mark.parametrize("loops", [1, 2])
 def test_subscribers_of_a_proxy_notice_no_failover(loops):
     with harness.cluster(3, (proxies.SECRET, f"node.loops={loops}")) as nodes, proxies.running(nodes) as proxy:
-        nodes.wait_ready()
         with contextlib.closing(Traffic([("127.0.0.1", proxy.port)], publishers=50)) as traffic:
             slots = (0, DATABASE * 1024) if loops == 1 else (DATABASE * 1024, 0)
             for slot, (begin, end) in zip(slots, ((nodes.kill, nodes.restart), (nodes.pause, nodes.resume)), strict=True):
@@ -38,7 +37,6 @@ def test_subscribers_of_a_proxy_notice_no_failover(loops):
 
 def test_a_cluster_client_pipelines_its_messages():
     with harness.cluster(1) as nodes, connect(nodes, 1) as subscriber, connect(nodes, 1, "cluster") as publisher:
-        nodes.wait_ready()
         subscriber.subscribe("news")
         before = proxies.metric(nodes.nodes[0], "martlet_entries_applied_total")
         publisher.send_raw(b"".join(harness.request(["PUBLISH", "news", number]) for number in range(1000)))
@@ -50,7 +48,6 @@ def test_a_cluster_client_pipelines_its_messages():
 
 def test_pipelined_messages_stay_inside_their_transaction():
     with harness.cluster(1) as nodes, connect(nodes, 1) as subscriber, connect(nodes, 1) as publisher:
-        nodes.wait_ready()
         subscriber.subscribe("news")
         commands = [*[["PUBLISH", "news", "sent"]] * 9, ["MULTI"], *[["PUBLISH", "news", "discarded"]] * 9, ["DISCARD"]]
         publisher.send_raw(b"".join(map(harness.request, commands)))
@@ -61,7 +58,6 @@ def test_pipelined_messages_stay_inside_their_transaction():
 
 def test_too_many_notifications_disconnect_only_their_subscribers():
     with harness.cluster(1) as nodes, connect(nodes, 1) as events, connect(nodes, 1) as other, connect(nodes, 1) as client:
-        nodes.wait_ready()
         client.ok("CONFIG", "SET", "notify-keyspace-events", "E$")
         events.subscribe("__key*", command="psubscribe")
         other.subscribe("news").subscribe("new*", command="psubscribe")
@@ -73,7 +69,6 @@ def test_too_many_notifications_disconnect_only_their_subscribers():
 @pytest.mark.parametrize("classes", ["Ex", "Egx"])
 def test_a_write_that_finds_its_key_expired_causes_one_event(classes):
     with harness.cluster(1) as nodes, connect(nodes, 1) as events, connect(nodes, 1) as client:
-        nodes.wait_ready()
         client.ok("CONFIG", "SET", "notify-keyspace-events", classes)
         events.subscribe("__keyevent@0__:expired")
         script = "local count = redis.call('INCR', KEYS[1]) redis.call('PEXPIRE', KEYS[1], 1, 'NX') return count"

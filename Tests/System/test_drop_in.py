@@ -34,10 +34,6 @@ INPUTS = {
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, (*harness.CALM, "cluster.shards=3")) as nodes:
-        nodes.wait_ready()
-        for node in nodes.nodes:
-            with Client(node["plain_port"]) as client:
-                wait_until(lambda: client.ask("DELIFEQ", "k", "v") == 0, 20, "the cluster has its feature version")
         yield nodes
 
 

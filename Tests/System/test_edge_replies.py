@@ -1,5 +1,4 @@
 """Replies where features meet: ONCE with ACL changes, sharded streams with bad arguments, the largest deadlines."""
-import json
 import socket
 
 import harness
@@ -9,12 +8,6 @@ import pytest
 @pytest.fixture(scope="module")
 def port():
     with harness.cluster(1, ["plain.database0=sharded", "cluster.shards=2"]) as nodes:
-        nodes.wait_ready()
-
-        def levels():
-            return [shard.get("level", 0) for shard in json.loads(harness.admin(nodes.nodes[0], "/topology")[1])["shards"]]
-
-        harness.wait_until(lambda: min(levels()) > 1, 20, "the shards have the cluster's level")
         yield nodes.nodes[0]["plain_port"]
 
 

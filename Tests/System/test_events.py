@@ -287,14 +287,12 @@ def leader_stops(nodes):
 
 
 with cluster(1, ["durability=periodic"]) as nodes, redis_server() as (port, _), contextlib.ExitStack() as stack:
-    nodes.wait_ready()
     servers = [Server(stack, each) for each in (nodes.nodes[0]["plain_port"], port)]
     for server in servers:
         server.listen_to("KEA")
     alone.check_all(servers)
 with cluster(3, [*CALM, "durability=periodic"]) as nodes:
-    nodes.wait_ready()
-    nodes.wait_balanced()
+    nodes.hold_leaders()
     configure(nodes, SETTING, "KEA")
     three.check_all(nodes)
 three.end()

@@ -576,8 +576,7 @@ def restore_that_evicts():
             write(client, names("job", FULL))
             assert run(nodes, "backup", "--out", place / "backup").returncode == 0
         with cluster(3, [*SETTINGS, f"limits.max-memory={LIMIT // 2}", f"limits.eviction-policy={LFU}"]) as nodes:
-            nodes.wait_ready()
-            nodes.wait_balanced()
+            nodes.hold_leaders()
             done = run(nodes, "restore", place / "backup")
             assert done.returncode == 65 and "has evicted" in done.stderr, done.stderr
 
@@ -609,7 +608,6 @@ def main():
             return
         if node_count:
             with cluster(node_count, [*SETTINGS, *settings]) as nodes:
-                nodes.wait_ready()
                 if node_count == 3:
                     nodes.wait_balanced()
                 part.check_all(nodes)

@@ -70,7 +70,6 @@ def server_on(file, program="redis-server", **options):
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(1, (*harness.CALM, "cluster.shards=2")) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 

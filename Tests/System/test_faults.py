@@ -367,8 +367,7 @@ def writes_go_on(load, writers, pipeliners):
 
 def main():
     with cluster(3) as nodes:
-        # redis-py forgets nodes that lead no shard, and a new cluster may start with a single leader.
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         load = Load(nodes.nodes)
         writers = [Writer(load, number) for number in range(WRITERS)]
         pipeliners = [Pipeliner(load, number) for number in range(PIPELINERS)]

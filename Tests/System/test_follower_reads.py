@@ -14,7 +14,7 @@ from pipelines import Connection, get, leader_of
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3) as started:
-        started.wait_balanced()
+        started.hold_leaders()
         yield started
 
 

@@ -92,7 +92,6 @@ def too_much(clients):
 # Redis's ALPHA follows the locale.
 os.environ["LC_ALL"] = "C"
 with cluster(1) as nodes, redis_server() as (port, _):
-    nodes.wait_ready()
     with RawClient("127.0.0.1", nodes.nodes[0]["plain_port"]) as martlet, RawClient("127.0.0.1", port) as judge:
         suite.check_all((martlet, judge))
 suite.end()

@@ -104,7 +104,6 @@ def checkers(nodes, **options):
 def three_five_three():
     """3 → 5 → 3 nodes under load: values are right, and no client gets an error"""
     with cluster(3, QUICK + CALM) as nodes:
-        nodes.wait_ready()
         check, clients = fill(nodes, 16), checkers(nodes)
         nodes.local("add")
         nodes.local("add")
@@ -146,7 +145,6 @@ def kills():
         return next(node["number"] for node in nodes.nodes if node["id"] == identity)
 
     with cluster(3, (*QUICK, "cluster.move-rate=2mb")) as nodes:
-        nodes.wait_ready()
         # A client that sends INCR again may count twice.
         check, clients = fill(nodes, 16), checkers(nodes, retry=Retry(NoBackoff(), 0))[:2]
         nodes.local("add")
@@ -171,7 +169,6 @@ def kills():
 def absence():
     """a node that stays away loses its copies, unless balancing is off, and gets a share again; zones and weights count"""
     with cluster(4, QUICK) as nodes:
-        nodes.wait_ready()
         check = fill(nodes, 2)
         client = redis.Redis(port=nodes.nodes[0]["plain_port"], decode_responses=True)
         assert client.config_get("cluster-replace-after") == {"cluster-replace-after": "900"}
@@ -204,7 +201,6 @@ def absence():
 def recovery():
     """a node that comes back with copies that have been replaced takes no part when shards go on without a majority"""
     with cluster(4, (*QUICK, "cluster.replace-after=2s")) as nodes:
-        nodes.wait_ready()
         fill(nodes, 1)
         report = topology(nodes)
         stale = {str(shard["id"]) for shard in report["shards"] if report["node"] in [one["node"] for one in shard["replicas"]]}
@@ -240,7 +236,6 @@ def recovery():
 def rate():
     """a copy moves no faster than cluster.move-rate, the status shows how far it is, and a removal can be taken back"""
     with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1", "cluster.move-rate=1mb")) as nodes:
-        nodes.wait_ready()
         check = fill(nodes, 12)
         nodes.local("add")
         removal = subprocess.Popen(command(nodes, "remove", "node-3"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -272,18 +267,12 @@ def rate():
 def no_room():
     """a node isn't emptied into one without room, and the operator is told"""
     with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1")) as nodes:
-        nodes.wait_ready()
         fill(nodes, 8)
         client = redis.Redis(port=nodes.nodes[0]["plain_port"])
         client.config_set("maxmemory", "6mb")
         nodes.local("add")
-
         # Plans follow periodic reports, and a new node's first one can still have its own limit.
-        def knows_sizes(number):
-            report = topology(nodes, number)
-            return ([node.get("memory", {}).get("limit") for node in report["nodes"]] == [6 << 20] * 4
-                    and report["shards"][0].get("bytes", 0) >= 8 << 20)
-        wait_until(lambda: all(map(knows_sizes, (1, 2, 3))), 30, "the shard's size and all limits are reported")
+        nodes.wait_reported()
         # Only one of two can go, and only one command says so.
         both = {name: subprocess.Popen(command(nodes, "remove", name, "--detach"), stderr=subprocess.DEVNULL) for name in ("node-2", "node-3")}
         assert sorted(removal.wait(60) for removal in both.values()) == [0, UNAVAILABLE]
@@ -297,7 +286,6 @@ def no_room():
 def from_one():
     """a cluster of one node gets three copies and three voters once it has three nodes, and survives the loss of the first"""
     with cluster(1, (*QUICK, "cluster.shards=4")) as nodes:
-        nodes.wait_ready()
         check = fill(nodes, 2)
         nodes.local("add")
         nodes.local("add")
@@ -319,7 +307,6 @@ def from_one():
 def votes_before_copies():
     """a cluster of one node says that it tolerates no node failure while the new nodes vote and have no room for copies"""
     with cluster(1, (*QUICK, "cluster.shards=1")) as nodes:
-        nodes.wait_ready()
         fill(nodes, 8)
         redis.Redis(port=nodes.nodes[0]["plain_port"]).config_set("maxmemory", "1mb")
         nodes.local("add")
@@ -334,7 +321,6 @@ def votes_before_copies():
 def earlier_commands():
     """replace and forget work though the new node has taken its share, and node.stop = "leave" makes SIGTERM remove a node"""
     with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=4")) as nodes:
-        nodes.wait_ready()
         check = fill(nodes, 1)
         for number, words in ((4, ("replace", "node-2", "node-4")), (5, ("forget", "node-5")), (6, None)):
             nodes.local("add")

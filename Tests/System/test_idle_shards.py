@@ -17,7 +17,7 @@ GROUP_COUNT = 17
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(settings=("journal.segment-size=1mb", proxies.SECRET)) as made:
-        made.wait_balanced()
+        made.hold_leaders()
         yield made
 
 

@@ -21,7 +21,6 @@ YEAR_2100 = 4102444800000
 @pytest.fixture(scope="module")
 def node():
     with harness.cluster(1, ("cluster.shards=2",)) as cluster:
-        cluster.wait_ready()
         yield cluster.nodes[0]
 
 

@@ -23,7 +23,6 @@ FILLER_COUNT = 1_000_000 if harness.LONG else 50_000
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, [*harness.CALM, proxies.SECRET, "plain.database0=sharded", "cluster.shards=4", "cluster.shards-per-node=0"]) as made:
-        made.wait_ready()
         yield made
 
 
@@ -202,7 +201,6 @@ def test_a_queue_is_followed_through_a_failover(nodes):
 
 def test_spread_keys_count_until_they_are_gone():
     with harness.cluster(1, ["cluster.shards=4"]) as single:
-        single.wait_ready()
         node = single.nodes[0]
         subprocess.run([harness.MARTLET, "spread", "--add", "cache:", "--connect", f"127.0.0.1:{node['cluster_port']}"], check=True)
         with connect(single, 0) as client:

@@ -1,6 +1,5 @@
 """Commands on large values, sent to a follower's standalone port, give the same replies as Redis."""
 import hashlib
-import json
 
 import harness
 import pytest
@@ -13,12 +12,6 @@ SET_COUNT = 700_000
 @pytest.fixture(scope="module")
 def clients():
     with harness.cluster(3, ["durability=periodic", "cluster.shards=1"]) as nodes, harness.redis_server() as (port, _):
-        nodes.wait_ready()
-
-        def levels():
-            return [shard.get("level", 0) for shard in json.loads(harness.admin(nodes.nodes[0], "/topology")[1])["shards"]]
-
-        harness.wait_until(lambda: min(levels()) > 1, 20, "the shard has the cluster's level")
         follower = next(node for number, node in enumerate(nodes.nodes, 1) if not nodes.slots_led_by(number))
         options = {"host": "127.0.0.1", "protocol": 2, "socket_timeout": 120}
         with redis.Redis(port=follower["plain_port"], **options) as ours, redis.Redis(port=port, **options) as theirs:

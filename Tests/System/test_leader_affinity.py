@@ -6,7 +6,7 @@ from pipelines import Connection, leader_of
 
 def test_leadership_follows_the_clients():
     with harness.cluster(3, ["cluster.balance-period=1s"]) as nodes:
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         port = follower_port(nodes)
         with Connection(port) as client:
             count = 0

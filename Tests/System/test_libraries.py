@@ -117,8 +117,7 @@ def run_loads(with_kills):
     """Runs all loads on new nodes, and returns them by name."""
     with contextlib.ExitStack() as stack:
         nodes = stack.enter_context(cluster(3, () if with_kills else CALM))
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         if with_kills:
             client_of(nodes, 1).config_set("failover-errors", "close")
         port, path = stack.enter_context(haproxy(nodes)), stack.enter_context(folder())

@@ -221,7 +221,6 @@ def cluster_command(node, *words):
 def replacement(nodes):
     """add and start --nodes make the cluster grow, and a new node can take a lost one's place"""
     with cluster(3) as own:
-        own.wait_ready()
         with own.connect() as client:
             client.run("SET", "kept", "1")
         own.kill(1)

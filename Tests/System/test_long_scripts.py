@@ -126,7 +126,6 @@ def check_peak_memory(nodes):
 
 def test_aborted_script_evicts_no_keys_of_other_shards():
     with harness.cluster(1, harness.CALM) as nodes:
-        nodes.wait_ready()
         with connect(nodes, 1) as client, connect(nodes, 1) as other:
             assert client.run("CONFIG", "SET", "maxmemory", "20mb", "maxmemory-policy", "allkeys-lru",
                               "script-work-limit", 100_000_000) == b"+OK\r\n"

@@ -29,7 +29,6 @@ def authority():
 def single(authority):
     """One node on which databases 0, 1 and 2 have a loop each."""
     with harness.cluster(1, (*SETTINGS, "node.loops=3", *authority.settings("allowed"))) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 
@@ -206,7 +205,6 @@ def test_proxy_link_is_on_the_loop_of_database_0(single, observer):
 @pytest.mark.parametrize("setting", [harness.ROUND_ROBIN, "plain.database0=sharded"])
 def test_round_robin(connect, setting):
     with harness.cluster(1, (*SETTINGS, "node.loops=2", setting)) as nodes:
-        nodes.wait_ready()
         first, second = connect(nodes.nodes[0]), connect(nodes.nodes[0])
         for client in (first, second):
             use(client, 0, 50)
@@ -219,7 +217,6 @@ def test_round_robin(connect, setting):
 def test_no_request_crosses_loops_in_a_cluster(connect):
     """On leaders, followers and nodes without a replica, also after a restart."""
     with harness.cluster(3, (*SETTINGS, "node.loops=2", "cluster.replicas=2")) as nodes:
-        nodes.wait_ready()
         nodes.restart(2)
         nodes.wait_ready()
         observers = [connect(node) for node in nodes.nodes]
@@ -247,7 +244,6 @@ def paused(nodes, *numbers):
 
 def test_hung_peers_affect_all_loops_alike(connect):
     with harness.cluster(3, (*SETTINGS, "node.loops=2")) as nodes:
-        nodes.wait_ready()
         wait_until(lambda: nodes.slots_led_by(2) or nodes.slots_led_by(3), 60, "another node leads a shard")
         observer, migrated = connect(nodes.nodes[0]), connect(nodes.nodes[0])
         use(migrated, 1)

@@ -209,8 +209,6 @@ def local_add(nodes: LocalCluster) -> None:
 def main() -> None:
     # With 16 shards, all five that a node leads are now and then of one loop.
     with cluster(3, ("cluster.shards=30", "node.loops=2", f"listen.loop-step={STEP}", *CALM)) as nodes:
-        nodes.wait_ready()
-
         def is_balanced() -> bool:
             with nodes.connect() as client:
                 slots = slots_by_port(client)

@@ -53,7 +53,6 @@ def stored(client):
 @pytest.fixture(scope="module")
 def node():
     with harness.cluster(1, SMALL) as nodes:
-        wait_ready(nodes)
         yield nodes
 
 
@@ -115,7 +114,6 @@ def test_recurring_entries_pause_while_memory_is_full(limited):
 @pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
 def test_full_shard_grows_to_three_replicas_and_leaves_a_node(policy):
     with harness.cluster(1, (*SMALL, "limits.max-memory=2mb", f"limits.eviction-policy={policy}")) as nodes:
-        wait_ready(nodes)
         with harness.client_of(nodes, 1) as client, contextlib.suppress(redis.exceptions.OutOfMemoryError):
             for number in range(300):
                 client.set(number, "x" * 10_000)
@@ -152,7 +150,6 @@ def test_scripts_give_the_same_results_under_an_address_limit():
             return [client.run("EVAL", by_address, "1", key) for key in "ab"] + [client.run("EVAL_RO", large, "1", "a", "x" * 34 * MB)]
 
     with harness.cluster(1, (*harness.CALM, "cluster.shards=2", "node.loops=2", "journal.segment-size=4mb")) as nodes:
-        nodes.wait_ready()
         unlimited = results()
         assert unlimited[0].startswith(b"*50") and unlimited[2] == b":%d\r\n" % (68 * MB - 3)
         assert restart_with_address_limit(nodes, 4 << 30).returncode == 0

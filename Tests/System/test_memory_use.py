@@ -63,7 +63,6 @@ def purge(nodes: LocalCluster) -> None:
 
 def main() -> None:
     with cluster(3) as nodes:
-        nodes.wait_ready()
         suite.check_all(nodes)
     suite.end()
 

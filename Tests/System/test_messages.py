@@ -425,7 +425,6 @@ def home_is_lost(nodes):
 for loops in (1, 2):
     suite.name = f"messages, node.loops={loops}"
     with cluster(3, [*CALM, "durability=periodic", f"node.loops={loops}", ROUND_ROBIN]) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         suite.check_all(nodes)
 suite.end()

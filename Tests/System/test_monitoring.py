@@ -20,8 +20,7 @@ DATABASES = range(16)
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         yield nodes
 
 

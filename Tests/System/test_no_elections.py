@@ -49,8 +49,6 @@ def test_thousand_tls_clients_whose_handshakes_take_several_election_timeouts(tm
     slow = Authority(tmp_path / "slow", EC)
     slow.issue("server", key=("rsa:4096",))
     with cluster(3, slow.settings("allowed")) as nodes:
-        nodes.wait_ready()
-
         def load(watch):
             nodes.wait_balanced()
             handshake_at_once(nodes.nodes[0]["plain_port"], slow.context(), watch)
@@ -61,7 +59,6 @@ def test_thousand_tls_clients_whose_handshakes_take_several_election_timeouts(tm
 @pytest.fixture(scope="module")
 def nodes():
     with cluster(3, SETTINGS) as made:
-        made.wait_ready()
         with RawClient("127.0.0.1", follower_port(made)) as client:
             wait_until(lambda: client.run("EVAL", "for i = 1, 1e7 do end return 1", 0) == b":1\r\n", 20, "long scripts are enabled")
             assert client.run("CONFIG", "SET", "busy-reply-threshold", 0, "script-work-limit", 500_000_000) == b"+OK\r\n"

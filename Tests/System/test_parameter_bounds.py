@@ -58,7 +58,6 @@ def exercise(nodes, client):
 @pytest.mark.parametrize("end", [LOW, HIGH], ids=["low", "high"])
 def test_every_parameter_at_its_bound(end):
     with harness.cluster(1, (*harness.CALM, "cluster.shards=1", "journal.segment-size=4mb")) as nodes:
-        nodes.wait_ready()
         with harness.client_of(nodes, 1) as client:
             numeric = [name for name, value in client.config_get("*").items() if re.fullmatch(r"-?\d+", value)]
             bounds = {name: value for name in numeric if (value := set_bound(client, name, end))}
@@ -82,7 +81,6 @@ def test_every_parameter_at_its_bound(end):
 
 def test_huge_argument_is_refused_at_the_highest_bulk_limit():
     with harness.cluster(1, ("cluster.shards=1", "journal.segment-size=4mb")) as nodes:
-        nodes.wait_ready()
         harness.client_of(nodes, 1).config_set("proto-max-bulk-len", INT64_MAX)
         with nodes.connect() as client:
             client.send_raw(b"*2\r\n$4\r\nECHO\r\n$%d\r\n" % 2**32)

@@ -20,7 +20,7 @@ def spread(nodes, *words):
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, (*SETTINGS, "cluster.shards=6", "node.loops=2")) as started:
-        started.wait_balanced()
+        started.hold_leaders()
         spread(started, "--add", "c:")
         yield started
 

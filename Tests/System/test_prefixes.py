@@ -95,7 +95,6 @@ def nodes():
     settings = (*harness.CALM, proxies.SECRET, harness.ROUND_ROBIN, "node.loops=2", "cluster.shards=1", "cluster.balance=false",
                 "journal.segment-size=1mb")
     with harness.cluster(4, settings) as nodes:
-        nodes.wait_ready()
         with connect(nodes.nodes[0]) as client:
             run_all(client, [("SET", prefix + rest, VALUE) for prefix, rests in STORED.items() for rest in rests])
             run_all(client, [("SET", b"\x1b\xff" + bytes([number]), VALUE) for number in range(20)])

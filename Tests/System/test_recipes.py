@@ -6,7 +6,6 @@ random seeds. Windows and TTLs are an hour long unless expiry is the subject, so
 import collections
 import contextlib
 import itertools
-import json
 import time
 
 import harness
@@ -31,14 +30,6 @@ def ports():
     with contextlib.ExitStack() as stack:
         redis_port, _ = stack.enter_context(harness.redis_server())
         nodes = stack.enter_context(harness.cluster(3, SETTINGS))
-        nodes.wait_ready()
-
-        def has_newest_level():
-            status = json.loads(harness.admin(nodes.nodes[0], "/topology")[1])
-            levels = {part.get("level") for part in status["nodes"] + status["shards"]}
-            return len(levels) == 1
-
-        harness.wait_until(has_newest_level, 20, "the shards reach the nodes' feature version")
         yield {"redis": redis_port, "follower": follower_port(nodes), "proxy": stack.enter_context(proxies.running(nodes)).port}
 
 

@@ -29,7 +29,6 @@ def is_copied(node):
 def two_of_three():
     """when two of three servers are lost for good, the third goes on with its data, and gets new companions"""
     with cluster(3) as nodes:
-        nodes.wait_ready()
         first = nodes.nodes[0]
         with client_of(nodes, 1) as client:
             for number in range(COUNT):
@@ -75,7 +74,6 @@ def two_of_three():
 def learner_ahead():
     """metadata that only a learner has survives the loss of two voters"""
     with cluster(3, ("cluster.shards=4", "cluster.balance=false", "journal.segment-size=1mb")) as nodes:
-        nodes.wait_ready()
         nodes.local("add")
         voter, *lost, learner = 1, 2, 3, 4
 

@@ -47,7 +47,6 @@ def check(unit, node_count=1, authority=None):
         port, _ = stack.enter_context(redis_server(*options, tls=bool(authority)))
         theirs = run_unit(place, unit, port, flags)
         nodes = stack.enter_context(cluster(node_count, settings))
-        nodes.wait_ready()
         port = follower_port(nodes) if node_count > 1 else nodes.nodes[0]["plain_port"]
         ours = run_unit(place, unit, port, flags, skipped)
     print(f"       {unit}: {ours.passed.total()} passed, {ours.skipped.total()} skipped; redis-server: {theirs.passed.total()} passed")

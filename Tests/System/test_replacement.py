@@ -94,7 +94,6 @@ def is_out(old, members, node):
 def a_lost_node_is_replaced():
     """a node that is lost for good is replaced under load, and the death of the coordinator doesn't stop it"""
     with cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
         ids = {node["number"]: topology(node)["node"] for node in nodes.nodes}
         with joined(nodes, 4) as extra, load_on(nodes) as (load, _):
             nodes.kill(3)
@@ -141,8 +140,7 @@ class Asker(threading.Thread):
 def a_planned_replacement_costs_no_errors():
     """while a node that runs is replaced, every node goes on answering, and knows who has its shards"""
     with cluster(3, (*SETTINGS, *CALM)) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         with joined(nodes, 4) as extra:
             askers = [Asker(node[kind]) for node in nodes.nodes for kind in ("plain_port", "cluster_port")]
             for asker in askers:
@@ -164,7 +162,6 @@ def a_planned_replacement_costs_no_errors():
 def what_cannot_be_is_refused():
     """what can't be replaced or forgotten is refused with the reason"""
     with cluster(3) as nodes:
-        nodes.wait_ready()
         ids = [topology(node)["node"] for node in nodes.nodes]
         connect = ("--connect", f"127.0.0.1:{nodes.nodes[0]['admin_port']}")
         for words, reason in (
@@ -214,7 +211,6 @@ def flip_and_mend(nodes, number):
 def a_damaged_journal_is_made_anew():
     """a byte flipped in the middle of a stopped follower's journal quarantines replicas, which are made anew"""
     with cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
         with load_on(nodes):
             for turn in range(ROUNDS):
                 time.sleep(2)

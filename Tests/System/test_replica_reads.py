@@ -65,7 +65,7 @@ class Readers(contextlib.ExitStack):
 @pytest.fixture(scope="module")
 def nodes() -> Iterator[LocalCluster]:
     with harness.cluster(3, (*SETTINGS, "cluster.shards=3")) as started:
-        started.wait_balanced()
+        started.hold_leaders()
         yield started
 
 

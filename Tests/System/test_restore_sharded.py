@@ -17,7 +17,6 @@ def martlet(nodes, *words, status=0):
 def test_database_zero_moves_unless_names_collide(tmp_path):
     values = {f"key:{number}": b"v" for number in range(100)} | {"large": os.urandom(600_000)}
     with harness.cluster(1, ["cluster.shards=1"]) as nodes:
-        nodes.wait_ready()
         plain, sharded = (redis.Redis(port=nodes.nodes[0][port]) for port in ("plain_port", "cluster_port"))
         plain.mset(values)
         plain.config_set("maxmemory-databases", "0:volatile-lru 1:allkeys-lru")
@@ -29,7 +28,6 @@ def test_database_zero_moves_unless_names_collide(tmp_path):
         martlet(nodes, "backup", "--out", tmp_path / "colliding")
 
     with harness.cluster(1, ["cluster.shards=3", "plain.database0=sharded"]) as nodes:
-        nodes.wait_ready()
         client = redis.Redis(port=nodes.nodes[0]["plain_port"])
         assert "--sharded" in martlet(nodes, "restore", tmp_path / "alone", status=64)
         assert "'key:7'" in martlet(nodes, "restore", tmp_path / "colliding", "--sharded", status=64)

@@ -99,7 +99,6 @@ def late_leadership(nodes, _workers):
 
 def main():
     with cluster(3) as nodes:
-        nodes.wait_ready()
         stop = threading.Event()
         workers = [Worker(nodes.nodes, number, stop) for number in range(WORKERS)]
         for worker in workers:

@@ -35,12 +35,6 @@ return (next(weak))"""
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, (*harness.CALM, "cluster.shards=1", "cluster.balance=false", "raft.state-check=1s")) as started:
-        started.wait_ready()
-
-        def level():
-            return json.loads(harness.admin(started.nodes[0], "/topology")[1])["shards"][0].get("level", 0)
-
-        harness.wait_until(lambda: level() >= 14, 30, "the shard has the cluster's feature version")
         yield started
 
 

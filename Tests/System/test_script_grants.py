@@ -10,7 +10,6 @@ LOAD = "local value = string.rep('x', 10000) for i = 1, ARGV[1] do redis.call('S
 @pytest.fixture
 def nodes():
     with harness.cluster(1, ["cluster.shards=1", "limits.max-memory=32mb"]) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 

@@ -462,8 +462,7 @@ class Patient:
 def run_loads(with_kills):
     """Runs all loads to their ends on new nodes, and returns them by library."""
     with cluster(3, () if with_kills else CALM) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         databases = itertools.count(1)
         found = {name: [kind(nodes, None if issubclass(kind, OnClusterPort) else next(databases), with_kills)
                         for kind in kinds] for name, kinds in LIBRARIES.items()}

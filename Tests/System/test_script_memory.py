@@ -42,7 +42,7 @@ def sizes(nodes):
 def test_one_script_passes_maxmemory_and_replay_agrees(loops):
     settings = (*harness.CALM, *RETAINED, "limits.max-memory=64mb", f"node.loops={loops}")
     with harness.cluster(3, settings) as nodes, harness.cluster(1) as target:
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         stored = load_all(nodes, 4000)
         assert sorted(stored) == [0] * 6 + [4000] * 2
         moment = point(harness.client_of(nodes, 1))
@@ -72,7 +72,6 @@ def test_workers_fit_into_the_address_space():
 @pytest.fixture(scope="module")
 def single():
     with harness.cluster(1, (*harness.CALM, "limits.max-memory=1gb")) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 

@@ -27,12 +27,6 @@ return {page[1], redis.call('SREM', KEYS[1], unpack(page[2]))}"""
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, ["cluster.shards=1"]) as started:
-        started.wait_ready()
-
-        def level():
-            return json.loads(harness.admin(started.nodes[0], "/topology")[1])["shards"][0].get("level", 0)
-
-        harness.wait_until(lambda: level() > 1, 20, "the shard has the cluster's level")
         yield started
 
 

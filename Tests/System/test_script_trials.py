@@ -20,7 +20,7 @@ POLL_COUNT = 300
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3) as started:
-        started.wait_balanced()
+        started.hold_leaders()
         yield started
 
 

@@ -100,7 +100,6 @@ def kept(nodes):
         assert client.run("FUNCTION", "LOAD", "REPLACE", LIBRARY).startswith(b"$")
     # It has each shard take a snapshot.
     with folder() as path, cluster(1) as other:
-        other.wait_ready()
         for command, target in ((["backup", "--out"], nodes), (["restore"], other)):
             done = subprocess.run([MARTLET, *command, path / "file", "--connect",
                                    f"127.0.0.1:{target.nodes[0]['cluster_port']}"], capture_output=True, text=True)

@@ -45,8 +45,6 @@ def captured():
         settings = [*CALM, *authority.settings("allowed"), "cluster.shards=2", "journal.segment-size=1mb",
                     "journal.snapshot-after=1mb", "limits.entry-cache=1mb"]
         with capture(path / "packets"), cluster(3, settings) as nodes:
-            nodes.wait_ready()
-
             def client(number):
                 return redis.Redis(**{**options_of(nodes, number), "socket_timeout": 60}, ssl=True, ssl_ca_certs=str(authority.file))
 
@@ -82,7 +80,6 @@ def captured():
 def new_secret():
     """the secret is changed as docs/security.md says, under load: no link breaks, and no client sees an error"""
     with cluster(3, [*CALM, "node.loops=2", "security.password=word"]) as nodes:
-        nodes.wait_ready()
         file = nodes.path / "secret"
         old, new = file.read_text().strip(), "the secret that is new"
         checkers = [Checker(f"plain{number}", redis.Redis(**options_of(nodes, number), password="word")) for number in (1, 2, 3)]
@@ -121,7 +118,6 @@ def new_secret():
 def old_secret():
     """a node that has only the secret that was removed loses its links, in both directions"""
     with cluster(3, CALM) as nodes:
-        nodes.wait_ready()
         file, settings = nodes.path / "secret", next((nodes.path / "node-3").glob("*.toml"))
         old, new = file.read_text().strip(), "the secret that is new"
         settings.write_text(settings.read_text().replace(f"file:{file}", old))

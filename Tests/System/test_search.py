@@ -26,7 +26,6 @@ FILL = "for n = tonumber(ARGV[2]), tonumber(ARGV[3]) - 1 do redis.call('HSET', A
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(settings=SETTINGS) as made:
-        made.wait_ready()
         for node in made.nodes:
             wait_until(connect(node["plain_port"]).module_list, 20, "the cluster has indexes")
         made.hold_leaders()
@@ -584,7 +583,6 @@ def test_indexes_are_refused_until_the_last_release_is_gone(monkeypatch):
     except harness.Skip as reason:
         pytest.skip(str(reason))
     with harness.cluster(3, ("cluster.shards=1", "journal.segment-size=1mb")) as mixed:
-        mixed.wait_ready()
         monkeypatch.setattr(harness, "MARTLET", MARTLET)
         for number in (1, 2, 3):
             mixed.restart(number)

@@ -26,8 +26,7 @@ def nodes():
     if reason := containers.obstacle("ip") or not PACKAGES.exists() and "the libraries are missing; run tools/setup --extended":
         pytest.skip(reason)
     with private_network(), harness.cluster(settings=(proxies.SECRET,)) as made:
-        made.wait_ready()
-        made.wait_balanced()
+        made.hold_leaders()
         for number in (1, 2, 3):
             wait_until(harness.client_of(made, number).module_list, 20, "the cluster has indexes")
         yield made

@@ -14,7 +14,7 @@ RECIPES = [("Flask-Session", 0, ""), ("Celery", 1, ""), ("RQ", 1, ""), ("BullMQ"
 def loads():
     with contextlib.ExitStack() as stack:
         nodes = stack.enter_context(harness.cluster(3, [*harness.CALM, "plain.database0=sharded"]))
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         path = stack.enter_context(harness.folder())
         found = [stack.enter_context(Load(LIBRARIES[name], path / str(index), nodes.nodes[index % 3]["plain_port"], database, False, tag))
                  for index, (name, database, tag) in enumerate(RECIPES)]

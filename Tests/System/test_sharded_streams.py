@@ -54,17 +54,10 @@ def await_keys(nodes: LocalCluster, expected: list[int]) -> None:
     wait_until(lambda: stored_keys(nodes) == expected, 30, lambda: f"{stored_keys(nodes)} is {expected}")
 
 
-def settle_leaders(nodes: LocalCluster) -> None:
-    """Waits until each node leads a shard. A cluster client's flush misses a node that led none when it connected."""
-    for number in (1, 2, 3):
-        nodes.wait_leads(number)
-
-
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LocalCluster]:
     with harness.cluster(3, (*SETTINGS, "cluster.shards=4", "journal.segment-size=4mb", "journal.retention=1d",
                              "journal.retention-min-free=1mb")) as nodes:
-        settle_leaders(nodes)
         yield nodes
 
 
@@ -167,7 +160,6 @@ def test_a_refused_flushall_clears_no_database(nodes: LocalCluster) -> None:
 def test_a_stream_created_during_a_flush_is_whole_or_gone(database: str) -> None:
     settings = (*SETTINGS, "cluster.shards=4", *["plain.database0=sharded"] * (database == "sharded"))
     with harness.cluster(3, settings) as nodes, concurrent.futures.ThreadPoolExecutor(1) as pool:
-        settle_leaders(nodes)
         if database == "spread":
             martlet("spread", connect(nodes), "--add", "log:")
         home = pipelines.leader_of(nodes)
@@ -245,7 +237,6 @@ def test_blocked_readers_outlast_a_deletion_as_on_an_ordinary_stream(nodes: Loca
 @pytest.mark.parametrize("flushed", ["name", "partitions"])
 def test_the_flush_of_one_node_deletes_a_stream_as_a_whole(flushed: str) -> None:
     with harness.cluster(3, (*SETTINGS, "cluster.shards=3", "plain.database0=sharded")) as nodes:
-        settle_leaders(nodes)
         client = client_of(nodes, 3)
         with nodes.connect(1) as first, nodes.connect(2) as second:
             name, kept = itertools.islice((key for number in range(99) if b"MOVED" not in first.run("GET", key := f"log:{number}")), 2)

@@ -101,8 +101,7 @@ def lag(nodes, number):
 
 def main():
     with cluster(3, SETTINGS) as nodes:
-        nodes.wait_ready()
-        nodes.wait_balanced()
+        nodes.hold_leaders()
         suite.check_all(nodes)
     suite.end()
 

@@ -49,7 +49,6 @@ def finish(clients: list) -> None:
 def too_few() -> None:
     """2 shards become 12 for 4 nodes: no client gets an error, and who waits, watches, holds a lock or subscribes goes on"""
     with cluster(3, (*QUICK, *CALM, "cluster.shards=2", "plain.database0=sharded")) as nodes:
-        nodes.wait_ready()
         check, client = fill(nodes, 8), plain(nodes, 2)
         tokens = [client.execute_command("LOCK.ACQUIRE", f"lock:{key}", "first", "PX", 600_000) for key in KEYS]
         assert all(client.execute_command("RATE.LIMIT", f"rate:{key}", 1, 600_000)[0] for key in KEYS)
@@ -107,7 +106,6 @@ def too_few() -> None:
 def too_large() -> None:
     """a shard splits until its parts are small enough, while all nodes are killed and a backup is taken; a whole database stays"""
     with cluster(3, (*QUICK, "cluster.shards=1")) as nodes:
-        nodes.wait_ready()
         check, client = fill(nodes, 24), plain(nodes)
         client.set("whole", "x" * (12 << 20))
         clients = checkers(nodes, **NO_RETRY)[:2]
@@ -129,7 +127,6 @@ def too_large() -> None:
         # The shard of database 0 halves once more, and then has too little besides.
         assert len(topology(nodes)["shards"]) == 9 and plain(nodes).strlen("whole") == 12 << 20, topology(nodes)["shards"]
         with cluster(1) as other:
-            other.wait_ready()
             subprocess.run([MARTLET, "restore", file, "--connect", f"127.0.0.1:{other.nodes[0]['cluster_port']}"], check=True,
                            capture_output=True, timeout=300)
             with redis.RedisCluster("127.0.0.1", other.nodes[0]["cluster_port"]) as restored:
@@ -140,7 +137,6 @@ def too_large() -> None:
 def too_hot() -> None:
     """a shard with too many requests splits, and its halves get different leaders; one hot key splits nothing"""
     with cluster(3, (*QUICK, *CALM, "cluster.shards=1", "plain.database0=sharded", "cluster.split-requests=200")) as nodes:
-        nodes.wait_ready()
         client = plain(nodes)
         end = time.monotonic() + 13
         while time.monotonic() < end:

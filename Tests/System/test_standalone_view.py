@@ -22,7 +22,6 @@ def wait_for_feature_version(client):
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, (*SETTINGS, "node.loops=2", harness.ROUND_ROBIN, "cluster.shards=3")) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 
@@ -184,7 +183,6 @@ def test_without_a_quorum(nodes, clients):
 def test_waitaof_counts_fsyncs_in_periodic_mode(tmp_path, monkeypatch, connect):
     hang = tmp_path / "hang"
     with harness.cluster(3, (*SETTINGS, "durability=periodic", "cluster.shards=1", "cluster.shards-per-node=0")) as nodes:
-        nodes.wait_ready()
         slow, *others = sorted(nodes.nodes, key=lambda node: nodes.slots_led_by(node["number"]))
         with monkeypatch.context() as patch:
             for name, value in shims.fault("fdatasync", error=0, while_there=hang).items():

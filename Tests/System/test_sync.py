@@ -54,11 +54,6 @@ def nodes(authority):
     settings = (*harness.CALM, proxies.SECRET, "node.loops=2", harness.ROUND_ROBIN, "cluster.shards=3", "journal.segment-size=4mb",
                 *authority.settings("allowed", checks_clients=True))
     with harness.cluster(3, settings) as nodes:
-        nodes.wait_ready()
-        # A leader change would fail a transfer.
-        wait_until(lambda: all(nodes.slots_led_by(number) for number in (1, 2, 3)), 60, "each node leads a shard")
-        for node in nodes.nodes:
-            wait_for_feature_version(node["plain_port"])
         with client_at(nodes.nodes[0]["plain_port"]) as client:
             fill(client)
         yield nodes

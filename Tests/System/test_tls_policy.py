@@ -24,7 +24,6 @@ def settings(authority):
 @pytest.fixture(scope="module")
 def nodes(settings):
     with harness.cluster(3, [*harness.CALM, proxies.SECRET, "node.loops=2", "cluster.shards=3", *settings]) as nodes:
-        nodes.wait_ready()
         yield nodes
 
 

@@ -327,6 +327,5 @@ def default_user(_):
 
 if __name__ == "__main__":
     with cluster(3, [*CALM, "node.loops=2", ROUND_ROBIN, f"security.password={PASSWORD}"]) as three:
-        three.wait_ready()
         suite.check_all(three)
     suite.end()

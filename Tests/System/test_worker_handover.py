@@ -48,7 +48,6 @@ def observe(node, stop):
 def test_workers_beside_snapshots_expiry_notifications_and_statistics():
     stop = threading.Event()
     with harness.cluster(3, SETTINGS) as nodes, concurrent.futures.ThreadPoolExecutor(6) as pool:
-        nodes.wait_ready()
         with connect(nodes.nodes[0]) as client:
             assert client.run("CONFIG", "SET", "script-work-limit", 10_000_000, "busy-reply-threshold", 0, "maxmemory", "200mb",
                               "maxmemory-policy", "allkeys-lru", "notify-keyspace-events", "KEA") == b"+OK\r\n"
