@@ -173,12 +173,13 @@ class Catalog:
 
     def _tools(self) -> Iterator[Check]:
         yield Check(self._quickstart, "quickstart", Tier.DEFAULT)
-        # These three need no release build, and use the core that it often leaves idle.
+        # These two need no release build, and use the core that it often leaves idle.
         yield Check(Job("lint", ["tools/lint"], needs=[self.setup], mode=Mode.IDLE), "lint", is_gate=True)
         yield Check(Job("model", ["tools/model-check"], needs=[self.setup], mode=Mode.IDLE), "model",
                     paths=["Tests/Models", "tools/model-check"])
-        yield Check(Job("asserts", ["tools/asserts"], needs=[self.setup], mode=Mode.IDLE, uses_network=True, is_incremental=True),
-                    "asserts", paths=["tools/asserts"])
+        # Its debug build follows the release builds, so that only one build needs memory at a time.
+        yield Check(Job("asserts", ["tools/asserts"], needs=[self.setup], after=self._tests, mode=Mode.IDLE, uses_network=True,
+                        is_incremental=True), "asserts", paths=["tools/asserts"])
         # On a busy machine, a round of 0.3 s can end without one completed request.
         yield Check(Job("bench", ["tools/bench", "--quick", "--no-build"], needs=[*self._program, self.setup], mode=Mode.EXCLUSIVE),
                     "bench", paths=["tools/bench", "tools/lib/benchmarks"])
