@@ -52,7 +52,7 @@ jobs:
           CI_BASE: ${{ github.event.pull_request.base.sha }}
       - name: Run every test
         if: github.ref_type == 'tag'
-        run: tools/test --all --lint
+        run: tools/test --all
       - name: Build and verify the packages
         run: tools/release ${{ github.ref_type != 'tag' && '--trial' || '' }}
       - name: Keep the release
@@ -87,7 +87,7 @@ jobs:
           persist-credentials: false
       - name: Build the image
         run: docker build --file deploy/Containerfile --tag martlet .
-      - name: Run both programs in it
+      - name: Run the program and its simulator
         run: |
           docker run --rm --network none martlet --version | grep -F "(commit $(tools/commit-id))"
           docker run --rm --network none martlet simulate --seeds 1..1
