@@ -9,6 +9,8 @@ usage: test_redis_suite.py [--spread] [UNIT...]    (e.g. type/string; default: a
 """
 import contextlib
 import functools
+import os
+import pathlib
 import subprocess
 import sys
 
@@ -139,12 +141,22 @@ def wait_until_empty(port):
                    20, "the follower has freed its data")
 
 
+def shrink_socket_buffers():
+    """obuf-limits fills the kernel's buffers with 33 bytes for each PUBLISH and CLIENT LIST. Megabytes take over 15 minutes."""
+    if os.environ.get("TEST_OWN_NETWORK"):
+        for name in ("tcp_rmem", "tcp_wmem"):
+            with contextlib.suppress(OSError):
+                pathlib.Path("/proc/sys/net/ipv4", name).write_text("4096 16384 131072")
+
+
 def main(arguments):
     named = [word for word in arguments if word not in ("--long", "--spread")]
     is_only_spread = "--spread" in arguments
     chosen = named or UNITS
     if not set(chosen) <= set(UNITS):
         sys.exit(__doc__)
+    if "obuf-limits" in chosen:
+        shrink_socket_buffers()
     check_judge()
     fetch()
     skips = Skips((FOLDER / "skip.txt").read_text())

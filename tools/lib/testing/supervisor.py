@@ -37,6 +37,8 @@ def isolate_network() -> None:
     if int(capabilities, 16) >> CAP_NET_ADMIN & 1 and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
         with socket.socket() as control:
             fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+        # Tells the job that it may change the network's settings.
+        os.environ["TEST_OWN_NETWORK"] = "1"
 
 
 def main(priority: str, network: str, *command: str) -> int:
