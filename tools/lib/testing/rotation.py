@@ -8,9 +8,9 @@ from collections.abc import Collection, Mapping, Sequence
 from .catalog import Catalog, Check, Tier
 from .scheduler import Mode
 
-SLICE_COUNT = 6
+SLICE_COUNT = 7
 # For a whole run with its builds, by the table of costs.
-LIMIT_CPU_SECONDS = 4500
+LIMIT_CPU_SECONDS = 4050
 # Without a named base, the change consists of the commits of this period before HEAD's.
 CHANGE_SECONDS = 3 * 3600
 
