@@ -21,7 +21,7 @@ enum Testkit {
 
     /// Whether the arguments run one of the two subcommands, or ask for its help.
     static func handles(_ arguments: [String]) -> Bool {
-        let name = arguments.first { !["help", "--help", "-h"].contains($0) }
+        let name = arguments.first { $0 != "help" }
         return name == Simulate._commandName || name == Workload._commandName
     }
 

@@ -13,11 +13,16 @@ def run(*command, **options):
     return subprocess.run(command, capture_output=True, text=True, timeout=120, **options)
 
 
-@pytest.mark.parametrize("words", [["simulate", "--help"], ["help", "simulate"], ["--help", "simulate"]])
+@pytest.mark.parametrize("words", [["simulate", "--help"], ["help", "simulate"]])
 def test_help_shows_the_options(words):
     done = run(MARTLET, *words)
     assert (done.returncode, done.stderr) == (0, "")
     assert "USAGE: martlet simulate" in done.stdout and "--list-bugs" in done.stdout
+
+
+def test_the_general_help_lists_all_subcommands():
+    done = run(MARTLET, "--help", "simulate")
+    assert all(f"\n  {name} " in done.stdout for name in ("serve", "simulate", "workload"))
 
 
 def test_a_usage_error_keeps_its_status():
