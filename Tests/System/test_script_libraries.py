@@ -9,6 +9,7 @@ import itertools
 import logging
 import threading
 import time
+from unittest import mock
 
 import bullmq
 import dramatiq
@@ -459,6 +460,13 @@ class Patient:
         self.nodes.restart(number)
 
 
+def unless_consumer_lost_its_node(error, report=threading.excepthook):
+    """Dramatiq's consumer thread dies if its node is killed while it holds a delayed job. `Dramatiq.check` then expects
+    another worker to run that job."""
+    if not (isinstance(error.thread, dramatiq.worker.ConsumerThread) and is_of_failover(error.exc_value)):
+        report(error)
+
+
 def run_loads(with_kills):
     """Runs all loads to their ends on new nodes, and returns them by library."""
     with cluster(3, () if with_kills else CALM) as nodes:
@@ -498,5 +506,8 @@ def through_failovers(name, _, with_kills):
 
 
 if __name__ == "__main__":
-    suite.check_all(run_loads(with_kills=False), run_loads(with_kills=True))
+    calm_loads = run_loads(with_kills=False)
+    with mock.patch("threading.excepthook", unless_consumer_lost_its_node):
+        failover_loads = run_loads(with_kills=True)
+    suite.check_all(calm_loads, failover_loads)
     suite.end()
