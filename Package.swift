@@ -30,8 +30,12 @@ let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefau
 let strict = common + [internalImports]
 /// For targets that no request passes through. Their code generation can use all cores.
 let cold = base + [internalImports]
-/// For code that runs once for each invocation or reload: the command line and the settings.
-let unoptimized = cold + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+/// For the command line, the settings, the admin API and most tests.
+let unoptimized =
+    cold + [
+        // A separate job for the module would parse the target and expand its macros a second time.
+        .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))
+    ]
 
 /// A target of the pure core (docs/internals/architecture.md): no I/O, clock, thread or global randomness.
 func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -53,9 +57,8 @@ func tests(
     computesMuch: Bool = false
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude,
-        swiftSettings: computesMuch
-            ? strict : unoptimized)
+        name: name, dependencies: dependencies + ["Expectations"], exclude: exclude,
+        swiftSettings: computesMuch ? strict : unoptimized)
 }
 
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
@@ -235,7 +238,7 @@ let package = Package(
             name: "Admin",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "ControlPlane", "Telemetry",
-            ], swiftSettings: cold),
+            ], swiftSettings: unoptimized),
         .target(
             name: "CommandLineSupport",
             dependencies: ["Admin", "CVersion", "EventLoop", argumentParser],
@@ -265,6 +268,8 @@ let package = Package(
                 "Search", "DataCommands", "RDB",
             ],
             path: "Tests/FuzzTargets", swiftSettings: strict),
+        .target(name: "Expectations", path: "Tests/Expectations", swiftSettings: unoptimized),
+        tests("ExpectationsTests", []),
         tests("FuzzTests", ["FuzzTargets", "Primitives"], exclude: ["Corpus"]),
         tests("PrimitivesTests", ["Primitives", "CPrimitives"]),
         tests("RESPTests", ["RESP", "Primitives"], exclude: ["Scripts"]),

@@ -1,4 +1,5 @@
 import Backup
+import Expectations
 import Primitives
 import Testing
 
@@ -20,7 +21,7 @@ import Testing
         for part in parts {
             starts.append(bytes.count)
             bytes += writer.bytes(of: part)
-            #expect(writer.byteCount == bytes.count)
+            expect(writer.byteCount, equals: bytes.count)
         }
         return (bytes, starts)
     }
@@ -35,7 +36,7 @@ import Testing
     }
 
     @Test("is read as it was written") func reading() throws {
-        #expect(try Self.read(Self.file().bytes) == Self.parts)
+        try expect(Self.read(Self.file().bytes), equals: Self.parts)
     }
 
     @Test("keeps its form, so that old backups stay readable") func golden() {
@@ -48,7 +49,7 @@ import Testing
             "03020000000e8047300405",
             "0404000000a46ff40401000000",
         ]
-        #expect(hex == expected.joined())
+        expect(hex, equals: expected.joined())
     }
 
     @Test("is refused when it is cut off anywhere") func cutOff() {

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -26,16 +27,16 @@ import Testing
     }
 
     @Test("ends at the proven entry") func tail() {
-        #expect(end(of: [[(1, 1...5), (2, 6...9)]], proof: (2, 7)) == 7)
+        expect(end(of: [[(1, 1...5), (2, 6...9)]], proof: (2, 7)), equals: 7)
     }
 
     @Test("does not bridge a gap with a deposed leader's entries") func deposed() {
-        #expect(end(of: [[(1, 1...8)], [(2, 9...12)]], proof: (2, 12)) == 0)
-        #expect(end(of: [[(1, 1...8)], [(1, 5...5), (2, 9...12)]], proof: (2, 12)) == 5)
+        expect(end(of: [[(1, 1...8)], [(2, 9...12)]], proof: (2, 12)), equals: 0)
+        expect(end(of: [[(1, 1...8)], [(1, 5...5), (2, 9...12)]], proof: (2, 12)), equals: 5)
     }
 
     @Test("carries a proof from one replica to the next") func chain() {
-        #expect(
-            end(of: [[(1, 1...3), (2, 4...9)], [(2, 5...6), (3, 7...8)]], proof: (3, 8)) == 8)
+        expect(
+            end(of: [[(1, 1...3), (2, 4...9)], [(2, 5...6), (3, 7...8)]], proof: (3, 8)), equals: 8)
     }
 }

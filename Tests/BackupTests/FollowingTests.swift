@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -32,23 +33,23 @@ import Testing
             ("COPY a b", ["b"]),
         ])
     func keys(command: String, names: [String]) throws {
-        #expect(try Self.change(command) == .keys(names.map { Self.key($0) }))
+        try expect(Self.change(command), equals: .keys(names.map { Self.key($0) }))
     }
 
     @Test("knows the commands that reach into other databases, or name no keys")
     func others() throws {
-        #expect(try Self.change("MOVE a 5") == .keys([Self.key("a"), Self.key("a", in: 5)]))
-        #expect(try Self.change("COPY a db DB 7 REPLACE") == .keys([Self.key("db", in: 7)]))
-        #expect(try Self.change("SELECT 11") == .database(11))
-        #expect(try Self.change("SWAPDB 0 1") == .everything)
-        #expect(try Self.change("flushdb") == .flushed(DatabaseSet.only(2)))
-        #expect(
+        try expect(Self.change("MOVE a 5"), equals: .keys([Self.key("a"), Self.key("a", in: 5)]))
+        try expect(Self.change("COPY a db DB 7 REPLACE"), equals: .keys([Self.key("db", in: 7)]))
+        try expect(Self.change("SELECT 11"), equals: .database(11))
+        try expect(Self.change("SWAPDB 0 1"), equals: .everything)
+        try expect(Self.change("flushdb"), equals: .flushed(DatabaseSet.only(2)))
+        expect(
             try Self.change("BF.ADD a 1") == .unknownKeys
                 && Self.change("XGROUP NEW a") == .unknownKeys)
-        #expect(
+        expect(
             try Self.change("PUBLISH a b") == .nothing
                 && Self.change("REPLCONF GETACK *") == .question)
-        #expect(
+        expect(
             try Self.change("EVAL x 0") == .script && Self.change("RESTORE-ASKING a 0 x") == .slots)
     }
 
@@ -67,7 +68,7 @@ import Testing
             for _ in 0..<generator.below(8) { words.append(others[generator.below(others.count)]) }
             let request = words.map { Array($0.utf8) }
             guard case .keys(let keys) = try Self.change(request) else { continue }
-            #expect(
+            expect(
                 !keys.isEmpty && keys.allSatisfy { request.dropFirst().contains($0.name) },
                 "\(words)")
         }
@@ -84,7 +85,7 @@ import Testing
         ] as [(String, String, String?, String?)])
     func address(url: String, address: String, user: String?, password: String?) throws {
         let access = try SourceAccess(url: url)
-        #expect(
+        expect(
             "\(access.address)" == address && access.server.user == user
                 && access.server.password == password)
     }
@@ -94,16 +95,16 @@ import Testing
         arguments: ["redis://:hidden@old/3", "redis://:hidden@"])
     func wrongAddress(url: String) {
         let failure = #expect(throws: BackupFailure.self) { try SourceAccess(url: url) }
-        #expect(failure?.description.contains("hidden") == false)
+        expect(failure?.description.contains("hidden"), equals: false)
     }
 
     @Test("reads what DUMP has answered, also after its deadline, and makes removals")
     func dumped() throws {
         var values = DumpedKeys()
         let payload: [UInt8] = [0, 1, 0x76, 10, 0] + Array(repeating: 0, count: 8)
-        #expect(values.add(Self.key("a"), payload: payload, deadline: 5) == true)
-        #expect(values.add(Self.key("b", in: 0), payload: payload, deadline: nil) == true)
-        #expect(values.add(Self.key("c"), payload: [0, 1], deadline: nil) == false)
+        expect(values.add(Self.key("a"), payload: payload, deadline: 5), equals: true)
+        expect(values.add(Self.key("b", in: 0), payload: payload, deadline: nil), equals: true)
+        expect(values.add(Self.key("c"), payload: [0, 1], deadline: nil), equals: false)
         values.addRemoval(of: Self.key("d"))
         var found: [String] = []
         _ = try values.read(named: "", zero: .sharded) { key in
@@ -111,6 +112,6 @@ import Testing
                 "\(String(decoding: key.name, as: UTF8.self)) \(key.database.number ?? -1) \(min(key.endsAt, 99))"
             )
         }
-        #expect(found == ["a 2 5", "b -1 99", "d 2 1"])
+        expect(found, equals: ["a 2 5", "b -1 99", "d 2 1"])
     }
 }

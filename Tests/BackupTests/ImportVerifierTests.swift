@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Primitives
 import Testing
@@ -31,10 +32,10 @@ import Testing
             )
         }
         let verdict = try verifier.verdict(at: 50) { _ in }
-        #expect(verdict.equalCount == 1000)
-        #expect(verdict.expiredCount == 2000)
-        #expect(verdict.differingCount == 3000)
-        #expect(verdict.examples.count == 5)
-        #expect((verifier.spillFailure != nil) == (!hasDirectory && keysPerPartition == 16))
+        expect(verdict.equalCount, equals: 1000)
+        expect(verdict.expiredCount, equals: 2000)
+        expect(verdict.differingCount, equals: 3000)
+        expect(verdict.examples.count, equals: 5)
+        expect((verifier.spillFailure != nil), equals: (!hasDirectory && keysPerPartition == 16))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Keyspace
 import Primitives
@@ -106,15 +107,16 @@ import Testing
     func contents(isSealed: Bool, chunkByteCount: Int) throws {
         let (summary, keys) = try read(
             Self.file(isSealed: isSealed), chunkByteCount: chunkByteCount)
-        #expect(
-            keys.map { String(decoding: $0.name, as: UTF8.self) }
-                == ["timed", "list", "packed", "hash", "zset"])
-        #expect(keys.map(\.database) == [.sharded, .sharded, .sharded, .whole(3), .whole(3)])
-        #expect(keys.map(\.changesAt) == [Self.now + 5, .max, .max, .max, .max])
-        #expect(summary.keyCount == 5 && summary.endedCount == 3)
-        #expect(summary.libraries == [Array("#!lua".utf8)] && summary.modules == ["BAAAAAAAC"])
-        #expect(
-            summary.leftOut.map { "\($0.examples[0]): \($0.reason)" } == [
+        expect(
+            keys.map { String(decoding: $0.name, as: UTF8.self) },
+            equals: ["timed", "list", "packed", "hash", "zset"])
+        expect(keys.map(\.database), equals: [.sharded, .sharded, .sharded, .whole(3), .whole(3)])
+        expect(keys.map(\.changesAt), equals: [Self.now + 5, .max, .max, .max, .max])
+        expect(summary.keyCount == 5 && summary.endedCount == 3)
+        expect(summary.libraries == [Array("#!lua".utf8)] && summary.modules == ["BAAAAAAAC"])
+        expect(
+            summary.leftOut.map { "\($0.examples[0]): \($0.reason)" },
+            equals: [
                 "'mod\\x0a' in database 0: each holds a value of the module type BAAAAAAAC",
                 "'array' in database 0: each holds an array",
                 "'far' in database 16: Martlet has only the databases 0 to 15",
@@ -129,8 +131,8 @@ import Testing
         bytes.append(littleEndian: Int64(1) << 60)
         bytes += [0, 0, 1, 0x61, 0, 0, 1, 0x62, 0xFF, 0, 0, 0, 0, 0, 0, 0, 0]
         let (summary, keys) = try read(bytes)
-        #expect(summary.leftOut.map(\.examples) == [["'h' in database 0"]])
-        #expect(keys.map(\.name) == [[], []] && keys[0].fingerprint != keys[1].fingerprint)
+        expect(summary.leftOut.map(\.examples), equals: [["'h' in database 0"]])
+        expect(keys.map(\.name) == [[], []] && keys[0].fingerprint != keys[1].fingerprint)
     }
 
     @Test(
@@ -155,19 +157,19 @@ import Testing
                 let parts = [Array("REDIS0004".utf8), deadline, key, [0xFF]]
                 return try? read(Array(parts.joined()), chunkByteCount: 1 << 16)
             }
-            #expect(results[0]?.summary == results[1]?.summary)
+            expect(results[0]?.summary, equals: results[1]?.summary)
             guard let fast = results[0]?.keys.first, let general = results[1]?.keys.first else {
                 continue
             }
-            #expect(fast.fingerprint == general.fingerprint && fast.pieces.count == 1)
-            if general.pieces.count == 1 { #expect(fast.pieces == general.pieces) }
+            expect(fast.fingerprint == general.fingerprint && fast.pieces.count == 1)
+            if general.pieces.count == 1 { expect(fast.pieces, equals: general.pieces) }
             let records = general.pieces.flatMap(\.records)
             let hashes = KeyFingerprint(
                 records, in: records.indices, of: general.name.span, in: general.database)
-            #expect(hashes.contents == general.fingerprint)
+            expect(hashes.contents, equals: general.fingerprint)
             readCount += 1
         }
-        #expect(readCount > 100 && (type < 2 || readCount < 190))
+        expect(readCount > 100 && (type < 2 || readCount < 190))
     }
 
     @Test(
@@ -182,10 +184,11 @@ import Testing
             isSealed: true, header: header,
             records: Self.compactHashes + Self.foreignValues + [plain])
         let (summary, keys) = try read(bytes, chunkByteCount: chunkByteCount)
-        #expect(keys.count == 5 && keys.allSatisfy { $0.fingerprint == keys[4].fingerprint })
-        #expect(summary.exemptCount == 1)
-        #expect(
-            summary.leftOut.map { "\($0.count): \($0.reason)" } == [
+        expect(keys.count == 5 && keys.allSatisfy { $0.fingerprint == keys[4].fingerprint })
+        expect(summary.exemptCount, equals: 1)
+        expect(
+            summary.leftOut.map { "\($0.count): \($0.reason)" },
+            equals: [
                 "1: each holds a compressed bitmap",
                 "1: each holds a GCRA rate limit",
             ])
@@ -200,7 +203,7 @@ import Testing
             Self.file(
                 isSealed: true, header: header,
                 records: [paths, [[0], Self.text("k"), Self.text("v")]]))
-        #expect(summary.leftOut.map(\.reason) == ["each holds a path hash"] && keys.count == 1)
+        expect(summary.leftOut.map(\.reason) == ["each holds a path hash"] && keys.count == 1)
     }
 
     @Test("a compact hash must match a template that was defined once")
@@ -211,7 +214,7 @@ import Testing
             [[30], Self.text("h"), Self.listpack("5", "1", "2")],
             [[30], Self.text("h"), Self.listpack()], template,
         ] {
-            #expect(
+            expect(
                 failure(of: Self.file(isSealed: true, records: [template, record])).contains(
                     "damaged"))
         }
@@ -220,10 +223,10 @@ import Testing
     @Test("a file that is cut off anywhere, or has any byte changed, is refused") func damaged() {
         let bytes = Self.file(isSealed: true)
         for place in bytes.indices {
-            #expect(failure(of: Array(bytes[..<place])) != "", "cut at \(place)")
+            expect(failure(of: Array(bytes[..<place])), differsFrom: "", "cut at \(place)")
             var changed = bytes
             changed[place] ^= 0x10
-            #expect(failure(of: changed) != "", "changed at \(place)")
+            expect(failure(of: changed), differsFrom: "", "changed at \(place)")
         }
     }
 
@@ -240,7 +243,7 @@ import Testing
             (Array("VALKEY081".utf8) + [0xF2], "forkless"),
             (Array("REDIS0018".utf8) + [37, 1, 0x6B], "unknown type or opcode 37"),
         ]
-        for (bytes, text) in cases { #expect(failure(of: bytes).contains(text), "\(text)") }
+        for (bytes, text) in cases { expect(failure(of: bytes).contains(text), "\(text)") }
     }
 
     @Test(
@@ -266,10 +269,10 @@ import Testing
                 var place = keyspace.locate(key.name.span, now: .min)
                 try keyspace.restore(key.pieces.flatMap(\.records), of: key.name.span, at: &place)
                 let fingerprint = keyspace.fingerprint(of: key.name, in: key.database)
-                #expect(fingerprint == key.fingerprint, "\(bytes)")
+                expect(fingerprint, equals: key.fingerprint, "\(bytes)")
                 readCount += 1
             }
         }
-        #expect(readCount > 200)
+        expect(readCount, above: 200)
     }
 }

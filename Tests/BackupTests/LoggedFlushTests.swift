@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -25,8 +26,8 @@ import Testing
         ]
         let flushes = LoggedFlush.assemble(
             Self.flushAll(at: 100, delay: 2) + others, zero: .whole(0))
-        #expect(flushes.map(\.database) == [.whole(3), nil, .whole(0)])
-        #expect(flushes.map(\.time) == [90, 100, 110])
+        expect(flushes.map(\.database), equals: [.whole(3), nil, .whole(0)])
+        expect(flushes.map(\.time), equals: [90, 100, 110])
     }
 
     @Test("a late shard's parts stay with their commands", arguments: [3000, -3000] as [Int64])
@@ -36,7 +37,7 @@ import Testing
             $0.index(in: GroupID(2))?.rawValue
         }
         let first = UInt64(5000 + delay)
-        #expect(indexes == [first, first + 10])
+        expect(indexes, equals: [first, first + 10])
     }
 
     @Test("a flush before the first spread rule takes no part of the next one") func spread() {
@@ -45,9 +46,9 @@ import Testing
             Self.part(.whole(0), shard: 1, at: 201),
         ]
         for index in 1...2 { parts[index].isSpread = true }
-        #expect(
-            LoggedFlush.assemble(parts, zero: .whole(0)).map { $0.index(in: GroupID(2))?.rawValue }
-                == [nil, 200])
+        expect(
+            LoggedFlush.assemble(parts, zero: .whole(0)).map { $0.index(in: GroupID(2))?.rawValue },
+            equals: [nil, 200])
     }
 
     @Test("the sharded keyspace belongs to a FLUSHALL only as database 0") func sharded() {
@@ -55,7 +56,8 @@ import Testing
             Self.flushAll(at: 100, delay: 0) + [
                 Self.part(.sharded, shard: 1, at: 101), Self.part(.sharded, shard: 2, at: 102),
             ]
-        #expect(LoggedFlush.assemble(parts, zero: .sharded).map(\.database) == [nil])
-        #expect(LoggedFlush.assemble(parts, zero: .whole(0)).map(\.database) == [nil, .sharded])
+        expect(LoggedFlush.assemble(parts, zero: .sharded).map(\.database), equals: [nil])
+        expect(
+            LoggedFlush.assemble(parts, zero: .whole(0)).map(\.database), equals: [nil, .sharded])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -37,10 +38,10 @@ import Testing
 
     @Test("are whole, lack partitions, or have left some behind") func compared() throws {
         let whole = try Self.compare([0, 1, 2], hasStream: true)
-        #expect(whole.incomplete.isEmpty && whole.leftoverCount == 0)
+        expect(whole.incomplete.isEmpty && whole.leftoverCount == 0)
         let cut = try Self.compare([0, 2], hasStream: true)
-        #expect(cut.incomplete == [[UInt8]("s".utf8)] && cut.leftoverCount == 0)
+        expect(cut.incomplete == [[UInt8]("s".utf8)] && cut.leftoverCount == 0)
         let deleted = try Self.compare([1, 2], hasStream: false)
-        #expect(deleted.incomplete.isEmpty && deleted.leftoverCount == 2)
+        expect(deleted.incomplete.isEmpty && deleted.leftoverCount == 2)
     }
 }

@@ -1,4 +1,5 @@
 import Backup
+import Expectations
 import Primitives
 import Testing
 
@@ -16,11 +17,11 @@ import Testing
     ]
 
     @Test("are read", arguments: examples) func read(text: String, offset: Int64) {
-        #expect(TimeExpression(text, now: Self.now) == .instant(Self.now + offset))
+        expect(TimeExpression(text, now: Self.now), equals: .instant(Self.now + offset))
     }
 
     @Test("name the latest time", arguments: ["now", "LATEST"]) func latest(text: String) {
-        #expect(TimeExpression(text, now: Self.now) == .latest)
+        expect(TimeExpression(text, now: Self.now), equals: .latest)
     }
 
     @Test(
@@ -31,7 +32,7 @@ import Testing
             "Dec 30 23:39:48", "2026-12-30 23:39:48", "2026-12-30 23:39:48 CST",
             "2026-02-30T10:00Z", "2026-12-30 23:39 UTC+1",
         ])
-    func refused(text: String) { #expect(TimeExpression(text, now: Self.now) == nil) }
+    func refused(text: String) { expectNil(TimeExpression(text, now: Self.now)) }
 
     @Test("agree in every notation, and a truncated one is never misread") func random() {
         var generator = SeededGenerator(seed: 68)
@@ -40,10 +41,10 @@ import Testing
             let hours = Int64.random(in: 0...9, using: &generator)
             let zoned = "\(timestampText(time - hours * 3_600_000).dropLast()) -0\(hours)"
             for text in [timestampText(time), zoned, "\(time)", "\(Self.now - time) ms ago"] {
-                #expect(TimeExpression(text, now: Self.now) == .instant(time), "\(text)")
+                expect(TimeExpression(text, now: Self.now), equals: .instant(time), "\(text)")
             }
             let cut = String(zoned.prefix(Int.random(in: 0..<zoned.count, using: &generator)))
-            #expect(TimeExpression(cut, now: Self.now) == nil, "\(cut)")
+            expectNil(TimeExpression(cut, now: Self.now), "\(cut)")
         }
     }
 }

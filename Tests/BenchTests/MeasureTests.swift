@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -10,15 +11,15 @@ struct MeasureTests {
         arguments: [([3.0], 3.0), ([1, 9, 2], 2), ([4, 1, 3, 2], 2.5), ([5, 5, 1, 1, 1], 1)]
             as [([Double], Double)])
     func median(values: [Double], expected: Double) {
-        #expect(Bench.median(values) == expected)
+        expect(Bench.median(values), equals: expected)
     }
 
     @Test("CPU time is read past any name of a process")
     func ticks() {
         let fields = "S 1 2 3 4 5 6 7 8 9 10 250 31 12 13 20 0 1"
-        #expect(ProcessClock.ticks(inStatus: "42 (a) b (c) \(fields)") == 281)
-        #expect(ProcessClock.ticks(inStatus: "42 (martlet) S 1") == nil)
-        #expect(ProcessClock.ticks(inStatus: "") == nil)
+        expect(ProcessClock.ticks(inStatus: "42 (a) b (c) \(fields)"), equals: 281)
+        expectNil(ProcessClock.ticks(inStatus: "42 (martlet) S 1"))
+        expectNil(ProcessClock.ticks(inStatus: ""))
     }
 
     @Test("a process that is gone is an error")
@@ -32,14 +33,14 @@ struct MeasureTests {
         meter.add(good: 99, moved: 1, refused: 0, nanoseconds: 1_000_000)
         meter.add(good: 1, moved: 0, refused: 2, nanoseconds: 50_000_000)
         let result = try meter.result()
-        #expect(result.requests == 100)
-        #expect(result.moved == 1)
-        #expect(result.refused == 2)
-        #expect(abs(result.p50Microseconds - 1000) < 2)
-        #expect(abs(result.p99Microseconds - 1000) < 2)
-        #expect(abs(result.p999Microseconds - 50_000) < 50)
-        #expect(abs(result.maximumMicroseconds - 50_000) < 50)
-        #expect(result.serverCPUSecondsPerMillion == nil)
+        expect(result.requests, equals: 100)
+        expect(result.moved, equals: 1)
+        expect(result.refused, equals: 2)
+        expect(abs(result.p50Microseconds - 1000), below: 2)
+        expect(abs(result.p99Microseconds - 1000), below: 2)
+        expect(abs(result.p999Microseconds - 50_000), below: 50)
+        expect(abs(result.maximumMicroseconds - 50_000), below: 50)
+        expectNil(result.serverCPUSecondsPerMillion)
     }
 
     @Test("a round without a right reply is none")
@@ -51,8 +52,8 @@ struct MeasureTests {
     @Test("a plan that can't be run says why")
     func problems() {
         let address = Address(host: "127.0.0.1", port: 1)
-        #expect(BenchPlan(addresses: [address]).problem == nil)
-        #expect(BenchPlan(addresses: []).problem != nil)
+        expectNil(BenchPlan(addresses: [address]).problem)
+        expect(BenchPlan(addresses: []).problem != nil)
         let breaks: [(inout BenchPlan) -> Void] = [
             { $0.clientCount = 0 }, { $0.pipeline = 0 }, { $0.keyCount = 0 },
             { $0.valueByteCount = 0 }, { $0.roundCount = 0 }, { $0.limit = .requests(0) },
@@ -61,13 +62,13 @@ struct MeasureTests {
         for change in breaks {
             var plan = BenchPlan(addresses: [address])
             change(&plan)
-            #expect(plan.problem != nil)
+            expect(plan.problem != nil)
         }
     }
 
     @Test("a probe's key lies in its slot", arguments: [0, 1, 8191, 16383] as [UInt16])
     func probeKey(slot: UInt16) {
         let key = FailoverProbe.key(in: SlotID(slot))
-        #expect(SlotID(key: [UInt8](key.utf8).span) == SlotID(slot))
+        expect(SlotID(key: [UInt8](key.utf8).span), equals: SlotID(slot))
     }
 }

@@ -1,4 +1,5 @@
 @testable import Bench
+import Expectations
 import Testing
 
 @Suite("Every reply of a load is checked")
@@ -40,7 +41,7 @@ struct ReplyCheckerTests {
 
     @Test("the right one passes, with others behind it", arguments: good)
     func right(workload: Workload, reply: String) {
-        #expect(check(workload, reply + "+OK\r\n", key: 7) == .good(reply.utf8.count))
+        expect(check(workload, reply + "+OK\r\n", key: 7), equals: .good(reply.utf8.count))
     }
 
     @Test("a part of the right one is waited for", arguments: good)
@@ -49,7 +50,7 @@ struct ReplyCheckerTests {
         let bytes = [UInt8](reply.utf8)
         for count in 1..<bytes.count {
             let part = Array(bytes[..<count])
-            #expect(checker.check(part.span, at: 0, key: 7) == .incomplete)
+            expect(checker.check(part.span, at: 0, key: 7), equals: .incomplete)
         }
     }
 
@@ -65,7 +66,7 @@ struct ReplyCheckerTests {
             (.multi, "+OK\r\n" + queued + "*4\r\n+OK\r\n+OK\r\n-ERR no\r\n+OK\r\n"),
         ] as [(Workload, String)])
     func wrong(workload: Workload, reply: String) {
-        #expect(check(workload, reply, key: 7) == .other)
+        expect(check(workload, reply, key: 7), equals: .other)
         let bytes = [UInt8](reply.utf8)
         let finding = ReplyChecker(workload, values: Self.values)
             .explain(bytes.span, at: 0, key: 7)
@@ -85,30 +86,31 @@ struct ReplyCheckerTests {
         ])
     func redirected(reply: String, finding: ReplyChecker.Finding) {
         let bytes = [UInt8](reply.utf8)
-        #expect(
-            ReplyChecker(.set, values: Self.values).explain(bytes.span, at: 0, key: 1) == finding)
+        expect(
+            ReplyChecker(.set, values: Self.values).explain(bytes.span, at: 0, key: 1),
+            equals: finding)
     }
 
     @Test("a transaction whose commands are all redirected counts once")
     func redirectedTransaction() {
         let moved = String(repeating: "-MOVED 1 127.0.0.1:7001\r\n", count: 4)
         let bytes = [UInt8](("+OK\r\n" + moved + "-EXECABORT no\r\n+OK\r\n").utf8)
-        #expect(
-            ReplyChecker(.multi, values: Self.values).explain(bytes.span, at: 0, key: 1)
-                == .moved(byteCount: bytes.count - 5))
+        expect(
+            ReplyChecker(.multi, values: Self.values).explain(bytes.span, at: 0, key: 1),
+            equals: .moved(byteCount: bytes.count - 5))
     }
 
     @Test(
         "values of different keys differ, at every size that holds a number", arguments: [12, 64])
     func values(byteCount: Int) {
         let all = (0..<5000).map { Self.value(of: UInt32($0), byteCount: byteCount) }
-        #expect(Set(all).count == all.count)
+        expect(Set(all).count, equals: all.count)
     }
 
     @Test("values are as long as asked", arguments: [1, 11, 12, 13, 64, 5000])
     func sizes(byteCount: Int) {
         for key in [0, 1, 4095, 4096, 99_999, .max] as [UInt32] {
-            #expect(Self.value(of: key, byteCount: byteCount).utf8.count == byteCount)
+            expect(Self.value(of: key, byteCount: byteCount).utf8.count, equals: byteCount)
         }
     }
 }

@@ -1,4 +1,5 @@
 import Client
+import Expectations
 import Primitives
 import Testing
 
@@ -14,7 +15,7 @@ struct RequestBatchTests {
         while let request = try ReplyDecoder.decode(bytes.span, at: &position) {
             requests.append(request.elements?.compactMap(\.text) ?? [])
         }
-        #expect(position == batch.byteCount)
+        expect(position, equals: batch.byteCount)
         return requests
     }
 
@@ -24,7 +25,7 @@ struct RequestBatchTests {
         var batch = RequestBatch(workload, capacity: 3, values: values)
         var cursor = 0
         batch.take(from: [7, 123_456_789, 0, 5], cursor: &cursor)
-        #expect(cursor == 3)
+        expect(cursor, equals: 3)
         let expected = batch.keys.flatMap { key in
             var value = [UInt8](repeating: 0, count: 20)
             unsafe value.withUnsafeMutableBytes { unsafe values.write(key, to: $0) }
@@ -38,7 +39,7 @@ struct RequestBatchTests {
                 }
             }
         }
-        #expect(try requests(batch) == expected + (workload.confirmation.map { [$0] } ?? []))
+        try expect(requests(batch), equals: expected + (workload.confirmation.map { [$0] } ?? []))
     }
 
     @Test("takes what is left, and then nothing")
@@ -48,11 +49,11 @@ struct RequestBatchTests {
         var taken: [UInt32] = []
         for expected in [3, 2, 0] {
             batch.take(from: [4, 3, 2, 1, 0], cursor: &cursor)
-            #expect(batch.count == expected)
+            expect(batch.count, equals: expected)
             taken += batch.keys[..<batch.count]
         }
-        #expect(taken == [4, 3, 2, 1, 0])
-        #expect(batch.byteCount == 0)
+        expect(taken, equals: [4, 3, 2, 1, 0])
+        expect(batch.byteCount, equals: 0)
     }
 
     @Test("draws only keys that it was given, and no other connection's")
@@ -62,11 +63,11 @@ struct RequestBatchTests {
         for connection in 0..<2 {
             var batch = RequestBatch(.get, capacity: 100, values: ValuePool(valueByteCount: 8))
             batch.draw(from: [10, 20, 30, 40, 50], connection: connection, of: 2, &generator)
-            #expect(batch.count == 100)
-            #expect(seen.isDisjoint(with: batch.keys))
+            expect(batch.count, equals: 100)
+            expect(seen.isDisjoint(with: batch.keys))
             seen.formUnion(batch.keys)
         }
-        #expect(seen == [10, 20, 30, 40, 50])
+        expect(seen, equals: [10, 20, 30, 40, 50])
     }
 
     @Test("draws one of few keys where more connections want one")
@@ -74,6 +75,6 @@ struct RequestBatchTests {
         var generator = SeededGenerator(seed: 1)
         var batch = RequestBatch(.get, capacity: 10, values: ValuePool(valueByteCount: 8))
         batch.draw(from: [10, 20], connection: 6, of: 50, &generator)
-        #expect(Set(batch.keys) == [10])
+        expect(Set(batch.keys), equals: [10])
     }
 }

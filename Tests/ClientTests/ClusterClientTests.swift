@@ -1,5 +1,6 @@
 import Client
 import EventLoop
+import Expectations
 import Primitives
 import Testing
 import RESP
@@ -28,7 +29,7 @@ struct ClusterClientTests {
             kept = [one, two, client]
             body(loop, client, one, two)
         }
-        #expect(kept.count == 3)
+        expect(kept.count, equals: 3)
     }
 
     private let set = words("SET k v")
@@ -47,8 +48,8 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .success(.simple("OK")))
-        #expect(asked.isEmpty)
+        expect(result, equals: .success(.simple("OK")))
+        expect(asked.isEmpty)
     }
 
     @Test("follows MOVED, and remembers it")
@@ -72,8 +73,8 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(results == [.success(.simple("OK")), .success(.simple("OK"))])
-        #expect(asked == 1)
+        expect(results, equals: [.success(.simple("OK")), .success(.simple("OK"))])
+        expect(asked, equals: 1)
     }
 
     @Test("says ASKING where it is told to, and doesn't remember it")
@@ -94,8 +95,8 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(asked == [["ASKING"], ["SET", "k", "v"]])
-        #expect(leader == first)
+        expect(asked, equals: [["ASKING"], ["SET", "k", "v"]])
+        expect(leader, equals: first)
     }
 
     @Test("asks again what was refused for now", arguments: ["TRYAGAIN", "CLUSTERDOWN", "LOADING"])
@@ -118,7 +119,7 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .success(.simple("OK")))
+        expect(result, equals: .success(.simple("OK")))
     }
 
     @Test("hands on other errors", arguments: ["ERR no", "UNCERTAIN who knows", "WRONGTYPE x"])
@@ -134,7 +135,7 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .success(.error(error)))
+        expect(result, equals: .success(.error(error)))
     }
 
     @Test("never repeats by itself what may have been done", arguments: [false, true])
@@ -153,10 +154,10 @@ struct ClusterClientTests {
             }
         }
         if isRepeatable {
-            #expect(result == .success(.simple("OK")))
+            expect(result, equals: .success(.simple("OK")))
         } else {
-            let lost = try #require(address)
-            #expect(result == .failure(.lost(lost, reason: "closed by the node")))
+            let lost = try require(address)
+            expect(result, equals: .failure(.lost(lost, reason: "closed by the node")))
         }
     }
 
@@ -173,7 +174,7 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .success(.simple("OK")))
+        expect(result, equals: .success(.simple("OK")))
     }
 
     @Test("goes to another node when the leader is dead")
@@ -188,7 +189,7 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .success(.simple("OK")))
+        expect(result, equals: .success(.simple("OK")))
     }
 
     @Test("ends with the last refusal when the time is over")
@@ -206,6 +207,6 @@ struct ClusterClientTests {
                 }
             }
         }
-        #expect(result == .failure(.refused("CLUSTERDOWN no")))
+        expect(result, equals: .failure(.refused("CLUSTERDOWN no")))
     }
 }

@@ -1,5 +1,6 @@
 import Client
 import EventLoop
+import Expectations
 import Primitives
 import Testing
 import RESP
@@ -29,10 +30,10 @@ final class FakeNode {
 
     init(loop: Loop) throws {
         self.loop = loop
-        let any = try #require(SocketAddress(Address(host: "127.0.0.1", port: 0)))
+        let any = try require(SocketAddress(Address(host: "127.0.0.1", port: 0)))
         var accept: (TCPConnection) -> Void = { _ in }
         let listener = try TCPListener(loop: loop, address: any) { accept($0) }
-        address = try #require(listener.boundAddress)
+        address = try require(listener.boundAddress)
         self.listener = listener
         accept = { [weak self] connection in self?.serve(connection) }
     }

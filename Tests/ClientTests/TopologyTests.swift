@@ -1,4 +1,5 @@
 import Client
+import Expectations
 import Primitives
 import Testing
 import RESP
@@ -16,10 +17,10 @@ struct TopologyTests {
             ("MOVED 1 ::1:7003", .moved, 1, "[::1]:7003"),
         ])
     func redirection(error: String, kind: Redirection.Kind, slot: Int, address: String) throws {
-        let redirection = try #require(Redirection(error, dialled: dialled))
-        #expect(redirection.kind == kind)
-        #expect(redirection.slot == SlotID(UInt16(slot)))
-        #expect(redirection.address == Address(address))
+        let redirection = try require(Redirection(error, dialled: dialled))
+        expect(redirection.kind, equals: kind)
+        expect(redirection.slot, equals: SlotID(UInt16(slot)))
+        expect(redirection.address, equals: Address(address))
     }
 
     @Test(
@@ -29,7 +30,7 @@ struct TopologyTests {
             "MOVED 1 a:99999", "MOVED 1 a:1 b", "TRYAGAIN 1 a:1",
         ])
     func otherErrors(error: String) {
-        #expect(Redirection(error, dialled: dialled) == nil)
+        expectNil(Redirection(error, dialled: dialled))
     }
 
     private func range(_ first: Int64, _ last: Int64, _ host: Reply, _ port: Int64) -> Reply {
@@ -45,28 +46,28 @@ struct TopologyTests {
             range(100, 200, .null, 7000),
             range(201, 16383, .bulk([]), 7000),
         ])
-        var leaders = try #require(SlotLeaders(reply, dialled: dialled))
-        #expect(leaders[SlotID(0)] == Address("10.0.0.2:7001"))
-        #expect(leaders[SlotID(99)] == Address("10.0.0.2:7001"))
-        #expect(leaders[SlotID(100)] == dialled)
-        #expect(leaders[SlotID(16383)] == dialled)
-        #expect(leaders.isComplete)
-        #expect(leaders.addresses.count == 2)
+        var leaders = try require(SlotLeaders(reply, dialled: dialled))
+        expect(leaders[SlotID(0)], equals: Address("10.0.0.2:7001"))
+        expect(leaders[SlotID(99)], equals: Address("10.0.0.2:7001"))
+        expect(leaders[SlotID(100)], equals: dialled)
+        expect(leaders[SlotID(16383)], equals: dialled)
+        expect(leaders.isComplete)
+        expect(leaders.addresses.count, equals: 2)
 
         leaders[SlotID(5)] = Address("10.0.0.3:7002")
-        #expect(leaders[SlotID(5)] == Address("10.0.0.3:7002"))
-        #expect(leaders[SlotID(4)] == Address("10.0.0.2:7001"))
+        expect(leaders[SlotID(5)], equals: Address("10.0.0.3:7002"))
+        expect(leaders[SlotID(4)], equals: Address("10.0.0.2:7001"))
         leaders[SlotID(5)] = nil
-        #expect(leaders.firstUnserved == SlotID(5))
+        expect(leaders.firstUnserved, equals: SlotID(5))
     }
 
     @Test("and sees slots that nobody serves")
     func holes() throws {
         let reply = Reply.array([range(1, 16383, .bulk([UInt8]("a".utf8)), 1)])
-        let leaders = try #require(SlotLeaders(reply, dialled: dialled))
-        #expect(!leaders.isComplete)
-        #expect(leaders.firstUnserved == SlotID(0))
-        #expect(leaders[SlotID(0)] == nil)
+        let leaders = try require(SlotLeaders(reply, dialled: dialled))
+        expect(!leaders.isComplete)
+        expect(leaders.firstUnserved, equals: SlotID(0))
+        expectNil(leaders[SlotID(0)])
     }
 
     @Test("and refuses what isn't such a reply")
@@ -77,7 +78,7 @@ struct TopologyTests {
             .array([range(5, 4, host, 1)]), .array([range(0, 16384, host, 1)]),
             .array([range(0, 1, host, 70_000)]), .array([range(-1, 1, host, 1)]),
         ] as [Reply] {
-            #expect(SlotLeaders(reply, dialled: dialled) == nil)
+            expectNil(SlotLeaders(reply, dialled: dialled))
         }
     }
 }

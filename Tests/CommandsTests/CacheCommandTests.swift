@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @Suite("CACHE.FETCH and CACHE.FILL") struct CacheCommandTests {
@@ -17,11 +18,11 @@ import Testing
         _ runner: inout CommandRunner, isStale: Bool
     ) throws -> String {
         if isStale {
-            let first = try #require(token(runner.run("CACHE.FETCH k 1000")))
-            #expect(runner.run("CACHE.FILL k \(first) old PX 10 STALE 60000") == ":1\r\n")
+            let first = try require(token(runner.run("CACHE.FETCH k 1000")))
+            expect(runner.run("CACHE.FILL k \(first) old PX 10 STALE 60000"), equals: ":1\r\n")
             runner.now += 10
         }
-        return try #require(token(runner.run("CACHE.FETCH k 1000")))
+        return try require(token(runner.run("CACHE.FETCH k 1000")))
     }
 
     @Test("one computes, the others get nothing or the stale value", arguments: [false, true])
@@ -29,13 +30,13 @@ import Testing
         var runner = CommandRunner()
         let token = try Self.lease(&runner, isStale: isStale)
         let peeked = runner.peekedCount
-        #expect(runner.run("CACHE.FETCH k 1000") == Self.reply(isStale ? "old" : nil))
-        #expect(runner.run("CACHE.FILL k \(token) new PX 500") == ":1\r\n")
-        #expect(runner.run("CACHE.FETCH k 1000") == Self.reply("new"))
-        #expect(runner.peekedCount == peeked + 2)
-        #expect(runner.run("GET k") == "$3\r\nnew\r\n")
-        #expect(runner.run("PTTL k") == ":500\r\n")
-        #expect(runner.run("CACHE.FILL k \(token) again PX 500") == ":0\r\n")
+        expect(runner.run("CACHE.FETCH k 1000"), equals: Self.reply(isStale ? "old" : nil))
+        expect(runner.run("CACHE.FILL k \(token) new PX 500"), equals: ":1\r\n")
+        expect(runner.run("CACHE.FETCH k 1000"), equals: Self.reply("new"))
+        expect(runner.peekedCount, equals: peeked + 2)
+        expect(runner.run("GET k"), equals: "$3\r\nnew\r\n")
+        expect(runner.run("PTTL k"), equals: ":500\r\n")
+        expect(runner.run("CACHE.FILL k \(token) again PX 500"), equals: ":0\r\n")
     }
 
     @Test("who is late has lost the lease, and the next one gets it", arguments: [false, true])
@@ -43,27 +44,27 @@ import Testing
         var runner = CommandRunner()
         let token = try Self.lease(&runner, isStale: isStale)
         runner.now += 999
-        #expect(Self.token(runner.run("CACHE.FETCH k 1000")) == nil)
+        expectNil(Self.token(runner.run("CACHE.FETCH k 1000")))
         runner.now += 1
-        #expect(runner.run("CACHE.FILL k \(token) new PX 500") == ":0\r\n")
-        let next = try #require(Self.token(runner.run("CACHE.FETCH k 1000")))
-        #expect(next != token)
-        #expect(runner.run("CACHE.FILL k \(token) new PX 500") == ":0\r\n")
-        #expect(runner.run("CACHE.FILL k \(next) new PX 500") == ":1\r\n")
+        expect(runner.run("CACHE.FILL k \(token) new PX 500"), equals: ":0\r\n")
+        let next = try require(Self.token(runner.run("CACHE.FETCH k 1000")))
+        expect(next, differsFrom: token)
+        expect(runner.run("CACHE.FILL k \(token) new PX 500"), equals: ":0\r\n")
+        expect(runner.run("CACHE.FILL k \(next) new PX 500"), equals: ":1\r\n")
     }
 
     @Test("a lease goes on when the stale value ends") func end() throws {
         var runner = CommandRunner()
         runner.expiresFirst = true
-        let first = try #require(Self.token(runner.run("CACHE.FETCH k 1000")))
-        #expect(runner.run("CACHE.FILL k \(first) old PX 10 STALE 50") == ":1\r\n")
+        let first = try require(Self.token(runner.run("CACHE.FETCH k 1000")))
+        expect(runner.run("CACHE.FILL k \(first) old PX 10 STALE 50"), equals: ":1\r\n")
         runner.now += 20
-        let token = try #require(Self.token(runner.run("CACHE.FETCH k 1000")))
+        let token = try require(Self.token(runner.run("CACHE.FETCH k 1000")))
         runner.now += 40
-        #expect(runner.run("GET k") == "$-1\r\n")
-        #expect(runner.run("CACHE.FETCH k 1000") == Self.reply(nil))
-        #expect(runner.run("CACHE.FILL k \(token) new PX 500") == ":1\r\n")
-        #expect(runner.run("GET k") == "$3\r\nnew\r\n")
+        expect(runner.run("GET k"), equals: "$-1\r\n")
+        expect(runner.run("CACHE.FETCH k 1000"), equals: Self.reply(nil))
+        expect(runner.run("CACHE.FILL k \(token) new PX 500"), equals: ":1\r\n")
+        expect(runner.run("GET k"), equals: "$3\r\nnew\r\n")
     }
 
     @Test(
@@ -84,8 +85,9 @@ import Testing
         let isRefused =
             reply.hasPrefix("-") || isStale && (write.hasPrefix("SETNX") || write.contains(" NX "))
             || !isStale && (write.hasPrefix("PE"))
-        #expect(
-            runner.run("CACHE.FILL k \(token) new PX 500") == (isRefused ? ":1\r\n" : ":0\r\n"))
+        expect(
+            runner.run("CACHE.FILL k \(token) new PX 500"),
+            equals: (isRefused ? ":1\r\n" : ":0\r\n"))
     }
 
     @Test("a missing key whose value is computed is missing for all other commands")
@@ -96,8 +98,8 @@ import Testing
             ("EXISTS k", ":0"), ("TYPE k", "+none"), ("GET k", "$-1"), ("PTTL k", ":-2"),
             ("SCAN 0 COUNT 100000", "*2\r\n$1\r\n0\r\n*0"), ("DEL k", ":0"),
         ] {
-            #expect(runner.run(command) == reply + "\r\n", "\(command)")
+            expect(runner.run(command), equals: reply + "\r\n", "\(command)")
         }
-        #expect(runner.keyspace.keyCount == 0)
+        expect(runner.keyspace.keyCount, equals: 0)
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Foundation
 import Testing
 
@@ -24,11 +25,11 @@ import Testing
             }
         }
         let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
-        #expect(names.sorted() == files.map(\.name).sorted(), Self.hint)
+        expect(names.sorted(), equals: files.map(\.name).sorted(), Self.hint)
         for file in files {
             let url = folder.appending(path: file.name)
             let isSame = try String(contentsOf: url, encoding: .utf8) == file.text
-            #expect(isSame, "\(file.name) is \(Self.hint)")
+            expect(isSame, "\(file.name) is \(Self.hint)")
         }
     }
 
@@ -39,13 +40,13 @@ import Testing
         let url = Self.docs.appending(path: "differences.md")
         let page = try String(contentsOf: url, encoding: .utf8)
         let start = "<!-- \(section): made from the table in Sources/Commands -->\n"
-        let from = try #require(page.range(of: start)).upperBound
-        let to = try #require(page.range(of: "<!-- end of \(section) -->\n")).lowerBound
+        let from = try require(page.range(of: start)).upperBound
+        let to = try require(page.range(of: "<!-- end of \(section) -->\n")).lowerBound
         let text = try "\n" + Self.text(of: section) + "\n"
         if rewrites {
             try Data((page[..<from] + text + page[to...]).utf8).write(to: url)
         } else {
-            #expect(page[from..<to] == text, Self.hint)
+            expect(page[from..<to] == text, Self.hint)
         }
     }
 
@@ -65,11 +66,11 @@ import Testing
     func sentences() {
         for index in 0..<CommandTable.standard.count {
             let command = CommandTable.standard[index]
-            #expect(command.subcommands.isEmpty || command.documentation.differs == nil)
+            expect(command.subcommands.isEmpty || command.documentation.differs == nil)
             for row in [command] + command.subcommands {
                 guard let differs = row.documentation.differs else { continue }
-                #expect(differs.hasSuffix("."), "\(row.fullName)")
-                #expect(!differs.contains("\n"), "\(row.fullName)")
+                expect(differs.hasSuffix("."), "\(row.fullName)")
+                expect(!differs.contains("\n"), "\(row.fullName)")
             }
         }
     }
@@ -98,6 +99,6 @@ import Testing
         let words = name.split(separator: " ").map(String.init)
         let command = try CommandTable.standard.row(words[0])
         let row = words.count == 1 ? command : command.subcommands.first { $0.name == words[1] }
-        #expect(row?.syntax == syntax)
+        expect(row?.syntax, equals: syntax)
     }
 }

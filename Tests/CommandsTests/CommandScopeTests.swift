@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Foundation
 import Testing
 
@@ -22,7 +23,7 @@ import Testing
             // The standalone port refuses every subcommand of `CLUSTER`.
             expected.insert(command.fullName.hasPrefix("cluster|") ? "cluster" : command.fullName)
         }
-        #expect(expected.symmetricDifference(listed).sorted() == [])
-        #expect(listed.count == expected.count)
+        expect(expected.symmetricDifference(listed).sorted(), equals: [])
+        expect(listed.count, equals: expected.count)
     }
 }

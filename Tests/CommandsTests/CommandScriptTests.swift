@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Primitives
 import Testing
@@ -31,7 +32,7 @@ import Testing
                 runner.version = .three
             } else {
                 let reply = runner.run(line.hasPrefix("~ ") ? String(line.dropFirst(2)) : line)
-                #expect(reply.hasSuffix("\r\n"), "\(line)")
+                expect(reply.hasSuffix("\r\n"), "\(line)")
             }
         }
     }
@@ -51,14 +52,14 @@ import Testing
                 runner.version = line == "!resp3" ? .three : .two
             } else if line.hasPrefix("= ") {
                 let expected = line.dropFirst(2).replacingOccurrences(of: "\\r\\n", with: "\r\n")
-                #expect(last?.reply == expected, "\(last?.line ?? "no command")")
+                expect(last?.reply, equals: expected, "\(last?.line ?? "no command")")
                 last = nil
             } else {
-                #expect(last == nil, "no reply is given: \(last?.line ?? "")")
+                expectNil(last, "no reply is given: \(last?.line ?? "")")
                 let command = line.hasPrefix("~ ") ? String(line.dropFirst(2)) : line
                 last = (line, runner.run(command))
             }
         }
-        #expect(last == nil)
+        expectNil(last)
     }
 }

@@ -1,5 +1,6 @@
 import Commands
 @testable import DataCommands
+import Expectations
 import Foundation
 import Primitives
 import RESP
@@ -13,12 +14,12 @@ import Testing
     @Test("every command is found in any case, and nothing else is") func find() {
         let table = CommandTable.standard
         for (index, name) in Self.names.enumerated() {
-            #expect(table.index(name) == index)
-            #expect(table.index(name.uppercased()) == index)
-            #expect(table.index(name + "q") == nil)
+            expect(table.index(name), equals: index)
+            expect(table.index(name.uppercased()), equals: index)
+            expectNil(table.index(name + "q"))
         }
         for other in ["", "x", "ge", "getx", "\0get", "get\0", String(repeating: "a", count: 100)] {
-            #expect(table.index(other) == nil, "\(other)")
+            expectNil(table.index(other), "\(other)")
         }
     }
 
@@ -26,20 +27,20 @@ import Testing
     func rows(name: String) throws {
         let command = try CommandTable.standard.row(name)
         let script = try Self.script(of: command)
-        #expect(script.uppercased().contains(name.uppercased()))
-        #expect(!command.documentation.summary.isEmpty)
-        #expect(command.documentation.summary.hasSuffix("."))
-        #expect(command.categories.contains(.fast) == command.flags.contains(.fast))
-        #expect(command.categories.contains(.slow) != command.flags.contains(.fast))
+        expect(script.uppercased().contains(name.uppercased()))
+        expect(!command.documentation.summary.isEmpty)
+        expect(command.documentation.summary.hasSuffix("."))
+        expect(command.categories.contains(.fast), equals: command.flags.contains(.fast))
+        expect(command.categories.contains(.slow), differsFrom: command.flags.contains(.fast))
         let hasKeys = command.keys.positions.first > 0
-        #expect(hasKeys || command.documentation.arguments.first?.kind != .key)
+        expect(hasKeys || command.documentation.arguments.first?.kind != .key)
         let namesData = hasKeys || command.group == .search
         switch command.body {
-        case .read: #expect(command.flags.contains(.readonly) && namesData)
-        case .write: #expect(command.flags.contains(.write) && namesData)
-        case .script: #expect(hasKeys)
-        case .message: #expect(command.flags.contains(.pubsub))
-        case .session: #expect(!hasKeys || name == "watch" || command.flags.contains(.pubsub))
+        case .read: expect(command.flags.contains(.readonly) && namesData)
+        case .write: expect(command.flags.contains(.write) && namesData)
+        case .script: expect(hasKeys)
+        case .message: expect(command.flags.contains(.pubsub))
+        case .session: expect(!hasKeys || name == "watch" || command.flags.contains(.pubsub))
         }
     }
 
@@ -49,20 +50,20 @@ import Testing
             var allowsFollowers = false
             switch command.body {
             case .read:
-                #expect(behavior.accessesData, name)
+                expect(behavior.accessesData, name)
                 allowsFollowers =
                     behavior.reach == .namedKeys && command.keys.positions.first > 0
                     && command.flags.isDisjoint(with: [.blocking, .coordinates])
             case .write(_, _, _, let weigh):
                 let mayBeBrief = weigh == nil
-                #expect(behavior.accessesData && behavior.replica == .leader, name)
-                #expect(mayBeBrief || behavior.duration == .long, name)
+                expect(behavior.accessesData && behavior.replica == .leader, name)
+                expect(mayBeBrief || behavior.duration == .long, name)
             case .script, .message, .session: break
             }
-            #expect(allowsFollowers || behavior.replica != .follower, name)
-            if command.wholeBody != nil { #expect(behavior.reach == .anyKeys, name) }
+            expect(allowsFollowers || behavior.replica != .follower, name)
+            if command.wholeBody != nil { expect(behavior.reach, equals: .anyKeys, name) }
             if command.splitting != nil {
-                #expect(command.documentation.tips.contains("request_policy:multi_shard"), name)
+                expect(command.documentation.tips.contains("request_policy:multi_shard"), name)
             }
         }
     }
@@ -123,19 +124,19 @@ import Testing
             ("georadiusbymember foo store 1 m", [1], .one(SlotID(12182))),
         ] as [(String, [Int]?, SlotVerdict)])
     func keys(line: String, indices: [Int]?, verdict: SlotVerdict) throws {
-        #expect(try with(line) { $0.keys.positions.indices(in: $1) } == indices)
-        #expect(try with(line) { $0.keys.positions.slot(of: $1) } == verdict)
+        try expect(with(line) { $0.keys.positions.indices(in: $1) }, equals: indices)
+        try expect(with(line) { $0.keys.positions.slot(of: $1) }, equals: verdict)
     }
 
     @Test("the positions of keys take two words, since dispatch copies them") func size() {
-        #expect(MemoryLayout<KeyPositions>.size == 16)
+        expect(MemoryLayout<KeyPositions>.size, equals: 16)
     }
 
     @Test("counts of arguments are bounds when negative") func arity() throws {
         let get = try CommandTable.standard.row("get")
-        #expect([1, 2, 3].map(get.acceptsCount) == [false, true, false])
+        expect([1, 2, 3].map(get.acceptsCount), equals: [false, true, false])
         let set = try CommandTable.standard.row("set")
-        #expect([2, 3, 4, 100].map(set.acceptsCount) == [false, true, true, true])
+        expect([2, 3, 4, 100].map(set.acceptsCount), equals: [false, true, true, true])
     }
 
     @Test("Valkey's options fail below their feature version, as on older replicas")
@@ -143,19 +144,19 @@ import Testing
         var runner = CommandRunner()
         runner.level = ApplyLevel.valkeyCommands - 1
         _ = runner.run("ZADD z 1 a")
-        #expect(runner.run("ZSCAN z 0 NOSCORES") == "-ERR syntax error\r\n")
-        #expect(runner.run("HSETEX h NX FIELDS 1 f v") == "-ERR unknown argument: NX\r\n")
+        expect(runner.run("ZSCAN z 0 NOSCORES"), equals: "-ERR syntax error\r\n")
+        expect(runner.run("HSETEX h NX FIELDS 1 f v"), equals: "-ERR unknown argument: NX\r\n")
     }
 
     @Test("the longest arguments of an unknown command are cut") func unknown() {
         var runner = CommandRunner()
-        #expect(
-            runner.run("nothing a b")
-                == "-ERR unknown command 'nothing', with args beginning with: 'a' 'b' \r\n")
+        expect(
+            runner.run("nothing a b"),
+            equals: "-ERR unknown command 'nothing', with args beginning with: 'a' 'b' \r\n")
         let long = String(repeating: "x", count: 300)
-        #expect(
-            runner.run("nothing \(long) b")
-                == "-ERR unknown command 'nothing', with args beginning with: '"
+        expect(
+            runner.run("nothing \(long) b"),
+            equals: "-ERR unknown command 'nothing', with args beginning with: '"
                 + String(repeating: "x", count: 128) + "' \r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -29,51 +30,51 @@ import Testing
     @Test("hides a value until its last part, and tolerates repeated parts") func hidden() throws {
         var target = Self.runner()
         for request in try Self.requests(after: Self.large) {
-            #expect(target.run("EXISTS k") == ":0\r\n")
-            #expect(target.keyspace.shownKeyCount == 0)
-            #expect(target.run(words: request) == "+OK\r\n")
-            #expect(target.run(words: request).first != "-")
+            expect(target.run("EXISTS k"), equals: ":0\r\n")
+            expect(target.keyspace.shownKeyCount, equals: 0)
+            expect(target.run(words: request), equals: "+OK\r\n")
+            expect(target.run(words: request).first, differsFrom: "-")
         }
-        #expect(target.run("STRLEN k") == ":70001\r\n")
-        #expect(target.run("TTL k") == ":-1\r\n")
-        #expect(target.keyspace.keyCount == 1)
+        expect(target.run("STRLEN k"), equals: ":70001\r\n")
+        expect(target.run("TTL k"), equals: ":-1\r\n")
+        expect(target.keyspace.keyCount, equals: 1)
     }
 
     @Test("yields to a write before any part") func yields() throws {
         let requests = try Self.requests(after: Self.large)
-        try #require(requests.count > 2)
+        try require(requests.count > 2)
         for position in requests.indices {
             var target = Self.runner()
             for request in requests[..<position] { _ = target.run(words: request) }
-            #expect(target.run("APPEND k new") == ":3\r\n")
-            #expect(target.run(words: requests[position]) == "$6\r\nEXISTS\r\n")
-            #expect(target.run("GET k") == "$3\r\nnew\r\n")
-            #expect(target.keyspace.keyCount == 1)
+            expect(target.run("APPEND k new"), equals: ":3\r\n")
+            expect(target.run(words: requests[position]), equals: "$6\r\nEXISTS\r\n")
+            expect(target.run("GET k"), equals: "$3\r\nnew\r\n")
+            expect(target.keyspace.keyCount, equals: 1)
         }
     }
 
     @Test("lets abandoned parts expire") func abandoned() throws {
         let requests = try Self.requests(after: Self.large)
         var target = Self.runner()
-        #expect(target.run(words: requests[0]) == "+OK\r\n")
+        expect(target.run(words: requests[0]), equals: "+OK\r\n")
         target.now += 300_000
         target.keyspace.expireStep(now: target.now, limit: 10)
-        #expect(target.keyspace.keyCount == 0)
-        #expect(target.run(words: requests[1]).hasPrefix("-NOPARTS") == true)
+        expect(target.keyspace.keyCount, equals: 0)
+        expect(target.run(words: requests[1]).hasPrefix("-NOPARTS"), equals: true)
     }
 
     @Test("revives no token", arguments: ["LOCK.ACQUIRE k owner PX 60000", "CACHE.FETCH k 60000"])
     func tokens(command: String) throws {
-        let request = try #require(Self.requests(after: command).first)
+        let request = try require(Self.requests(after: command).first)
         var target = Self.runner()
-        #expect(target.run(words: request) == "$7\r\nEXPIRED\r\n")
-        #expect(target.keyspace.keyCount == 0)
+        expect(target.run(words: request), equals: "$7\r\nEXPIRED\r\n")
+        expect(target.keyspace.keyCount, equals: 0)
     }
 
     @Test("is a syntax error at earlier feature versions") func earlier() throws {
-        let request = try #require(Self.requests(after: "SET k v").first)
+        let request = try require(Self.requests(after: "SET k v").first)
         var target = Self.runner()
         target.level -= 1
-        #expect(target.run(words: request) == "-ERR syntax error\r\n")
+        expect(target.run(words: request), equals: "-ERR syntax error\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -80,7 +81,7 @@ import Testing
         var runner = CommandRunner(isWhole: true)
         for line in made {
             let reply = runner.run(line)
-            #expect(!reply.hasPrefix("-"), "\(line): \(reply)")
+            expect(!reply.hasPrefix("-"), "\(line): \(reply)")
         }
         let whole = Self.records(of: &runner.keyspace)
         var generator = SeededGenerator(seed: UInt64(type))
@@ -104,9 +105,9 @@ import Testing
             try decoder.decode(bytes, in: 0..<bytes.count)
             var read = Keyspace(hashSecret: 0, isWhole: true)
             decoder.finish(into: &read)
-            #expect(read.stateHash() == hash)
+            expect(read.stateHash(), equals: hash)
         }
-        #expect(takenCount > 100)
+        expect(takenCount, above: 100)
     }
 
     /// Flips a bit, or puts another number where one may be, and makes room for it.

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -14,7 +15,7 @@ private struct Queue: ~Copyable {
 
     mutating func set(_ options: String) {
         let reply = runner.run("STREAM.SET s GROUP g \(options)")
-        #expect(reply == "+OK\r\n")
+        expect(reply, equals: "+OK\r\n")
     }
 
     /// Adds a job for each tenant. Its number is also the time of its ID.
@@ -59,10 +60,10 @@ private struct Queue: ~Copyable {
         queue.add(repeatElement("a", count: 5000))
         queue.add("b")
         queue.set("FAIR t")
-        #expect(queue.numbers(2).sorted() == [1, 5001])
-        #expect(queue.numbers(3) == [2, 3, 4])
-        #expect(queue.figure("lag", in: "XINFO GROUPS s") == 4996)
-        #expect(queue.figure("entries-read", in: "XINFO GROUPS s") == 5)
+        expect(queue.numbers(2).sorted(), equals: [1, 5001])
+        expect(queue.numbers(3), equals: [2, 3, 4])
+        expect(queue.figure("lag", in: "XINFO GROUPS s"), equals: 4996)
+        expect(queue.figure("entries-read", in: "XINFO GROUPS s"), equals: 5)
     }
 
     @Test("each tenant is served once per rotation, in the order of its jobs")
@@ -72,34 +73,34 @@ private struct Queue: ~Copyable {
         for tenant in tenants { queue.add(repeatElement(tenant, count: 3)) }
         for round in 0..<3 {
             let jobs = queue.take(4) + queue.take(7)
-            #expect(jobs.map(\.tenant).sorted() == tenants)
-            #expect(jobs.allSatisfy { ($0.number - 1) % 3 == round })
+            expect(jobs.map(\.tenant).sorted(), equals: tenants)
+            expect(jobs.allSatisfy { ($0.number - 1) % 3 == round })
         }
-        #expect(queue.take(1).isEmpty)
+        expect(queue.take(1).isEmpty)
     }
 
     @Test("a tenant at its PERKEY limit keeps its order, and its released jobs overtake nobody")
     func perKey() {
         var queue = Queue("FAIR t PERKEY t 2")
         queue.add(repeatElement("a", count: 2500))
-        #expect(queue.numbers(5) == [1, 2])
-        #expect(queue.take(1).isEmpty)
+        expect(queue.numbers(5), equals: [1, 2])
+        expect(queue.take(1).isEmpty)
         queue.runner.pass(0)
-        #expect(queue.figure("passed-over") == 2498)
+        expect(queue.figure("passed-over"), equals: 2498)
         _ = queue.runner.run("XACK s g 1 2")
         queue.add("b")
-        #expect(queue.numbers(2).sorted() == [3, 2501])
-        #expect(queue.numbers(5) == [4])
+        expect(queue.numbers(2).sorted(), equals: [3, 2501])
+        expect(queue.numbers(5), equals: [4])
     }
 
     @Test("XPENDING and XAUTOCLAIM see the delivered jobs on both sides of a backlog")
     func hiddenBacklog() {
         var queue = Queue("FAIR t")
         queue.add(String(repeating: "a", count: 2000) + "b" + String(repeating: "a", count: 2000))
-        #expect(queue.numbers(2).sorted() == [1, 2001])
-        #expect(queue.runner.run("XPENDING s g").hasPrefix("*4\r\n:2\r\n$3\r\n1-0\r\n$6\r\n2001-0"))
-        #expect(queue.runner.run("XPENDING s g 2 + 9").hasPrefix("*1\r\n*4\r\n$6\r\n2001-0"))
-        #expect(
+        expect(queue.numbers(2).sorted(), equals: [1, 2001])
+        expect(queue.runner.run("XPENDING s g").hasPrefix("*4\r\n:2\r\n$3\r\n1-0\r\n$6\r\n2001-0"))
+        expect(queue.runner.run("XPENDING s g 2 + 9").hasPrefix("*1\r\n*4\r\n$6\r\n2001-0"))
+        expect(
             queue.runner.run("XAUTOCLAIM s g d 0 0 JUSTID").contains(
                 "*2\r\n$3\r\n1-0\r\n$6\r\n2001-0"))
     }
@@ -108,11 +109,11 @@ private struct Queue: ~Copyable {
     func trimming() {
         var queue = Queue("FAIR t MAXLEN 3000")
         queue.add(repeatElement("a", count: 4000))
-        #expect(queue.figure("queued") == 3000)
+        expect(queue.figure("queued"), equals: 3000)
         _ = queue.runner.run("XTRIM s MAXLEN 10")
         queue.runner.pass(0)
-        #expect(queue.figure("queued") == 10)
-        #expect(queue.numbers(1) == [3991])
+        expect(queue.figure("queued"), equals: 10)
+        expect(queue.numbers(1), equals: [3991])
     }
 
     @Test("NOFAIR returns to the order of IDs, and XGROUP SETID skips or repeats the backlog")
@@ -120,27 +121,27 @@ private struct Queue: ~Copyable {
         var queue = Queue("FAIR t")
         queue.add("aaabbb")
         _ = queue.runner.run("XGROUP SETID s g $")
-        #expect(queue.take(9).isEmpty)
+        expect(queue.take(9).isEmpty)
         _ = queue.runner.run("XGROUP SETID s g 1")
-        #expect(queue.numbers(2).sorted() == [2, 4])
+        expect(queue.numbers(2).sorted(), equals: [2, 4])
         queue.set("NOFAIR")
         queue.add("c")
-        #expect(queue.numbers(9) == [3, 5, 6, 7])
+        expect(queue.numbers(9), equals: [3, 5, 6, 7])
     }
 
     @Test("a paused group delivers nothing, and a worker's own STREAM.SET doesn't resume it")
     func pause() {
         var queue = Queue("ACKWAIT 10 BACKOFF 0 0")
         queue.add("ab")
-        #expect(queue.numbers(1) == [1])
+        expect(queue.numbers(1), equals: [1])
         queue.set("PAUSE")
         queue.set("ACKWAIT 10")
         queue.runner.pass(20)
-        #expect(queue.take(9).isEmpty)
-        #expect(queue.figure("paused") == 1)
-        #expect(queue.runner.run("STREAM.SET s GROUP typo RESUME").hasPrefix("-NOGROUP"))
+        expect(queue.take(9).isEmpty)
+        expect(queue.figure("paused"), equals: 1)
+        expect(queue.runner.run("STREAM.SET s GROUP typo RESUME").hasPrefix("-NOGROUP"))
         queue.set("RESUME")
-        #expect(queue.numbers(9) == [1, 2])
+        expect(queue.numbers(9), equals: [1, 2])
     }
 
     @Test("an older feature version refuses the options")
@@ -148,10 +149,11 @@ private struct Queue: ~Copyable {
         var runner = CommandRunner()
         runner.level = ApplyLevel.streamOptions - 1
         for option in ["FAIR t", "PAUSE", "CAPTURE {s}"] {
-            #expect(runner.run("STREAM.SET s GROUP g \(option)").hasPrefix("-ERR Unrecognized"))
+            expect(runner.run("STREAM.SET s GROUP g \(option)").hasPrefix("-ERR Unrecognized"))
         }
         _ = runner.run("STREAM.SET s GROUP g")
-        #expect(
-            runner.run("XREADGROUP GROUP g c MAXCOUNT 1 STREAMS s >") == "-ERR syntax error\r\n")
+        expect(
+            runner.run("XREADGROUP GROUP g c MAXCOUNT 1 STREAMS s >"),
+            equals: "-ERR syntax error\r\n")
     }
 }

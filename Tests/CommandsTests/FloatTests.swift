@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Commands
@@ -19,7 +20,7 @@ import Testing
     func sums(value: String, increment: String, sum: String) {
         var runner = CommandRunner()
         _ = runner.run("SET f \(value)")
-        #expect(runner.run("INCRBYFLOAT f \(increment)") == "$\(sum.utf8.count)\r\n\(sum)\r\n")
+        expect(runner.run("INCRBYFLOAT f \(increment)"), equals: "$\(sum.utf8.count)\r\n\(sum)\r\n")
     }
 
     /// 2^64 and more have no odd neighbours. What glibc's `strtold` and `%.17Lf` give.
@@ -40,28 +41,30 @@ import Testing
         ])
     func rounding(text: String, rounded: String) throws {
         let number = try ExtendedFloat.argument([UInt8](text.utf8).span)
-        #expect(String(decoding: [UInt8](copying: number.text.bytes), as: UTF8.self) == rounded)
+        expect(
+            String(decoding: [UInt8](copying: number.text.bytes), as: UTF8.self), equals: rounded)
     }
 
     private static let tail = String(repeating: "0", count: 4000) + "1"
 
     @Test("go as far down as half of 2^-16445") func smallest() throws {
-        #expect(ExtendedFloat(parsing: [UInt8]("1.82e-4951".utf8).span) == nil)
+        expectNil(ExtendedFloat(parsing: [UInt8]("1.82e-4951".utf8).span))
         let least = try ExtendedFloat.argument([UInt8]("1.83e-4951".utf8).span)
-        #expect(least == (try ExtendedFloat.argument([UInt8]("0x1p-16445".utf8).span)))
+        expect(least, equals: (try ExtendedFloat.argument([UInt8]("0x1p-16445".utf8).span)))
     }
 
     /// (2^64 + 1) * 2^-3000 is halfway between two numbers.
     @Test("are read to the last digit where the first ones don't decide") func longDigits() throws {
         let middle = LongDecimal(1 << 64 + 1, exponent: -3000).digits
-        #expect(middle.count == 2117)
+        expect(middle.count, equals: 2117)
         let lower = try ExtendedFloat.argument([UInt8]("0x10000000000000000p-3000".utf8).span)
         let upper = try ExtendedFloat.argument([UInt8]("0x10000000000000002p-3000".utf8).span)
         let exponent = Array("e-3000".utf8)
-        #expect(try ExtendedFloat.argument((middle + exponent).span) == lower)
-        #expect(try ExtendedFloat.argument((middle + Array(".1".utf8) + exponent).span) == upper)
+        try expect(ExtendedFloat.argument((middle + exponent).span), equals: lower)
+        try expect(
+            ExtendedFloat.argument((middle + Array(".1".utf8) + exponent).span), equals: upper)
         let below = middle.dropLast() + [middle[middle.count - 1] - 1] + Array(".9".utf8)
-        #expect(try ExtendedFloat.argument((below + exponent).span) == lower)
+        try expect(ExtendedFloat.argument((below + exponent).span), equals: lower)
     }
 
     @Test(
@@ -72,15 +75,15 @@ import Testing
         ])
     func refused(text: String) {
         var runner = CommandRunner()
-        #expect(runner.run("INCRBYFLOAT f \(text)") == "-ERR value is not a valid float\r\n")
+        expect(runner.run("INCRBYFLOAT f \(text)"), equals: "-ERR value is not a valid float\r\n")
     }
 
     @Test("stay finite", arguments: ["inf", "-inf", "infinity", "+INF"]) func infinite(text: String)
     {
         var runner = CommandRunner()
-        #expect(
-            runner.run("INCRBYFLOAT f \(text)")
-                == "-ERR increment would produce NaN or Infinity\r\n")
+        expect(
+            runner.run("INCRBYFLOAT f \(text)"),
+            equals: "-ERR increment would produce NaN or Infinity\r\n")
     }
 
     @Test("are in the order of their sizes") func order() throws {
@@ -93,28 +96,28 @@ import Testing
         let numbers = try texts.map { try ExtendedFloat.argument([UInt8]($0.utf8).span) }
         for (index, number) in numbers.enumerated() {
             for (otherIndex, other) in numbers.enumerated() {
-                #expect(
-                    (number < other) == (index < otherIndex),
+                expect(
+                    (number < other), equals: (index < otherIndex),
                     "\(texts[index]) and \(texts[otherIndex])")
             }
-            #expect(index == 0 || index == numbers.count - 1 || !(.greatest < number))
-            #expect(-(-number) == number)
+            expect(index == 0 || index == numbers.count - 1 || !(.greatest < number))
+            expect(-(-number), equals: number)
         }
-        #expect(!(ExtendedFloat.greatest < .greatest) && ExtendedFloat.least < .greatest)
+        expect(!(ExtendedFloat.greatest < .greatest) && ExtendedFloat.least < .greatest)
     }
 
     /// (2^64 - 1) * 2^16320 has 4933 digits; half of its last place more would be infinite.
     @Test("saturate at the largest long double") func saturation() throws {
         let greatest = String(
             decoding: [UInt8](copying: ExtendedFloat.greatest.text.bytes), as: UTF8.self)
-        #expect(greatest.utf8.count == 4933 && greatest.hasPrefix("118973149535723176502"))
+        expect(greatest.utf8.count == 4933 && greatest.hasPrefix("118973149535723176502"))
         var runner = CommandRunner()
-        #expect(runner.run("SET f 1e4932") == "+OK\r\n")
-        #expect(runner.run("INCREX f BYFLOAT 1e4932").hasSuffix("\r\n$1\r\n0\r\n"))
+        expect(runner.run("SET f 1e4932"), equals: "+OK\r\n")
+        expect(runner.run("INCREX f BYFLOAT 1e4932").hasSuffix("\r\n$1\r\n0\r\n"))
         let reply = runner.run("INCREX f BYFLOAT 1e4932 SATURATE")
-        #expect(reply.hasPrefix("*2\r\n$4933\r\n\(greatest)\r\n"))
-        #expect(runner.run("GET f") == "$4933\r\n\(greatest)\r\n")
+        expect(reply.hasPrefix("*2\r\n$4933\r\n\(greatest)\r\n"))
+        expect(runner.run("GET f"), equals: "$4933\r\n\(greatest)\r\n")
         let again = runner.run("INCREX f BYFLOAT 1 SATURATE")
-        #expect(again == "*2\r\n$4933\r\n\(greatest)\r\n$1\r\n0\r\n")
+        expect(again, equals: "*2\r\n$4933\r\n\(greatest)\r\n$1\r\n0\r\n")
     }
 }

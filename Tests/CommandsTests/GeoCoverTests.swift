@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Commands
@@ -21,6 +22,6 @@ import Testing
                 }
             }
         }
-        #expect(digest == 0xABF5_2823_3E1C_DAD0)
+        expect(digest, equals: 0xABF5_2823_3E1C_DAD0)
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Foundation
 import Primitives
 import RESP
@@ -77,7 +78,7 @@ import Testing
                 Issue.record("\(then) has become \(now)")
                 return
             }
-            #expect(replayed == recorded)
+            expect(replayed, equals: recorded)
         }
     }
 }

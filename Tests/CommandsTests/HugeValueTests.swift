@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 struct HugeValueTests {
@@ -15,7 +16,7 @@ struct HugeValueTests {
         ] {
             let replied = runner.run(line, inlineWork: 8 << 20).reply.count
             let wasSuspended = runner.wasSuspended
-            #expect(replied > byteCount && wasSuspended == (byteCount > 64 << 20), "\(line)")
+            expect(replied > byteCount && wasSuspended == (byteCount > 64 << 20), "\(line)")
         }
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -20,12 +21,12 @@ import Testing
         runner.run("JSON.SET k $ [1]")
         let payload = runner.dump("k")
         let value: [UInt8] = [7, 0x81, 0x45, 0xE2, 0x52, 0x38, 0xDF, 0x91, 0x2C, 3, 5, 3]
-        #expect(payload.dropLast(10) == value + Array("[1]".utf8) + [0])
+        expect(payload.dropLast(10), equals: value + Array("[1]".utf8) + [0])
         let replies = [runner.run("RESTORE c 0", [payload]).text, runner.run("JSON.GET c").text]
-        #expect(replies == ["+OK\r\n", "$3\r\n[1]\r\n"])
+        expect(replies, equals: ["+OK\r\n", "$3\r\n[1]\r\n"])
         runner.context.level -= 1
         let refusal = runner.run("RESTORE d 0", [payload]).text
-        #expect(refusal.contains("module"))
+        expect(refusal.contains("module"))
     }
 
     @Test("a write with many matches is weighed, and refused past the size limit") func growth() {
@@ -33,10 +34,10 @@ import Testing
         runner.run("JSON.SET k $", [array(of: 1000)])
         let long = Array("\"\(String(repeating: "x", count: 600_000))\"".utf8)
         let refusal = runner.run("JSON.SET k $[*]", [long]).text
-        #expect(refusal == "-ERR the document would exceed 512 MiB\r\n")
+        expect(refusal, equals: "-ERR the document would exceed 512 MiB\r\n")
         let made = runner.run("JSON.SET k $[*] 1234567890").madeByteCount
         let weight = runner.weight
-        #expect(8900...9000 ~= made && made..<2 * made ~= weight)
+        expect(8900...9000 ~= made && made..<2 * made ~= weight)
     }
 
     @Test("long work is suspended, but reading a whole document is not") func suspension() {
@@ -49,7 +50,7 @@ import Testing
         ] {
             runner.run(line, inlineWork: 20_000)
             let wasSuspended = runner.wasSuspended
-            #expect(wasSuspended == suspends, "\(line)")
+            expect(wasSuspended, equals: suspends, "\(line)")
         }
     }
 
@@ -59,9 +60,9 @@ import Testing
         runner.run(#"JSON.SET k $ '{"a":[0],"o":{}}'"#)
         for command in ["SET k $.a[0]", "SET k $.o.b", "MERGE k $.a[0]", "ARRAPPEND k $.a"] {
             let reply = runner.run("JSON.\(command) \(deep)").text
-            #expect(reply.contains("128 levels"), "\(command)")
+            expect(reply.contains("128 levels"), "\(command)")
         }
         let reply = runner.run("JSON.SET k $.a \(deep)").text
-        #expect(reply == "+OK\r\n")
+        expect(reply, equals: "+OK\r\n")
     }
 }

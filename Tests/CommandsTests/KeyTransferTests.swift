@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -34,12 +35,12 @@ import Testing
         target.keyspace.compactLimits = CompactLimits(fieldCount: 0)
         target.keyspace.version = 77
         try target.receive(source.encoded)
-        #expect(target.hash == source.hash)
-        #expect(target.encoded == source.encoded)
-        #expect(target.counts == source.counts)
-        #expect(target.size == source.size)
-        #expect(source.size >= source.encoded.count)
-        #expect(target.storedVersion == 77)
+        expect(target.hash, equals: source.hash)
+        expect(target.encoded, equals: source.encoded)
+        expect(target.counts, equals: source.counts)
+        expect(target.size, equals: source.size)
+        expect(source.size, atLeast: source.encoded.count)
+        expect(target.storedVersion, equals: 77)
     }
 
     @Test("opposite shifts restore a value", arguments: values.indices)
@@ -51,7 +52,7 @@ import Testing
             runner.now += shift
             try runner.receive(bytes, shift: shift)
         }
-        #expect(runner.hash == before)
+        expect(runner.hash, equals: before)
         let far: Int64 = 1 << 50
         for shift in [far, -far, -far] { try runner.receive(runner.encoded, shift: shift) }
     }
@@ -63,7 +64,7 @@ import Testing
         let later = CommandRunner(after: Self.timed[index], delay: shift)
         var target = CommandRunner(after: [], delay: shift)
         try target.receive(CommandRunner(after: Self.timed[index]).encoded, shift: shift)
-        #expect(target.hash == later.hash)
+        expect(target.hash, equals: later.hash)
     }
 
     @Test("a shift doesn't change when a rate limit frees up", arguments: [-23, -1, 1, 15, 1234])
@@ -77,7 +78,7 @@ import Testing
             let (expected, reply) = (
                 source.run("RATE.LIMIT k 5 1000"), target.run("RATE.LIMIT k 5 1000")
             )
-            #expect(reply == expected)
+            expect(reply, equals: expected)
         }
     }
 
@@ -87,9 +88,9 @@ import Testing
         source.now += 10_000
         var target = CommandRunner(after: [])
         try target.receive(source.encoded)
-        #expect(target.storedVersion != nil)
+        expect(target.storedVersion != nil)
         target.pass(0)
-        #expect(target.storedVersion == nil)
+        expectNil(target.storedVersion)
     }
 
     @Test("snapshots are not disturbed", arguments: values.indices, [0, 2])
@@ -100,13 +101,13 @@ import Testing
         for _ in 0..<steps where runner.keyspace.isSnapshotUnderWay {
             _ = runner.keyspace.continueSnapshot(byteBudget: 1)
         }
-        #expect(runner.encoded == bytes)
+        expect(runner.encoded, equals: bytes)
         try runner.receive(bytes, shift: 1600)
         let first = try runner.finishSnapshot()
-        #expect(first == before)
+        expect(first, equals: before)
         runner.keyspace.beginSnapshot()
         let second = try runner.finishSnapshot()
-        #expect(second == runner.hash)
+        expect(second, equals: runner.hash)
     }
 
     @Test("truncated or extended bytes change nothing", arguments: timed.indices)
@@ -116,9 +117,9 @@ import Testing
         let before = target.hash
         for damaged in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
             let isAccepted = (try? target.receive(damaged)) != nil
-            #expect(!isAccepted)
+            expect(!isAccepted)
         }
-        #expect(target.hash == before)
+        expect(target.hash, equals: before)
     }
 
     @Test("a suspended key expires only after it is resumed", arguments: timed.indices)
@@ -128,11 +129,11 @@ import Testing
         let key = CommandRunner.key
         for _ in 0..<2 { runner.keyspace.suspendExpiry(of: key.span) }
         runner.pass(10_000)
-        #expect(runner.hash == before)
-        #expect(runner.counts.min() == 0)
+        expect(runner.hash, equals: before)
+        expect(runner.counts.min(), equals: 0)
         for _ in 0..<2 { runner.keyspace.resumeExpiry(of: key.span) }
         runner.pass(0)
-        #expect(runner.storedVersion == nil)
+        expectNil(runner.storedVersion)
     }
 
     /// The table is being resized at 780 keys.
@@ -152,7 +153,7 @@ import Testing
                 inSegment: segment, bits: bits, where: { $0.count != 2 },
                 { key, _, _ in found[[UInt8](copying: key), default: []].append(segment) })
         }
-        #expect(found == expected)
+        expect(found, equals: expected)
     }
 }
 
@@ -169,7 +170,7 @@ extension CommandRunner {
         now += delay - 60_000
         for command in commands {
             let reply = run(command)
-            #expect(reply.first != "-", "\(reply)")
+            expect(reply.first, differsFrom: "-", "\(reply)")
         }
     }
 

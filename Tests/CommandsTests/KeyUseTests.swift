@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -16,7 +17,7 @@ import Testing
         runner.now += 90_000
         _ = runner.run(line)
         runner.now += 7000
-        #expect(runner.run("OBJECT IDLETIME k") == ":\(seconds + 7)\r\n")
+        expect(runner.run("OBJECT IDLETIME k"), equals: ":\(seconds + 7)\r\n")
     }
 
     @Test("the frequency grows ever more slowly, stays with a value that moves, and falls")
@@ -25,15 +26,15 @@ import Testing
         runner.level = ApplyLevel.collections
         func read() -> Int? { Int(runner.run("OBJECT FREQ k").dropFirst().dropLast()) }
         _ = runner.run("SET k v")
-        #expect(read() == 5)
+        expect(read(), equals: 5)
         for seed in 0..<1000 as Range<UInt64> {
             runner.seed = seed
             _ = runner.run("APPEND k more")
         }
-        let often = try #require(read())
-        #expect(78...92 ~= often)
+        let often = try require(read())
+        expect(78...92 ~= often)
         runner.now += 180_000
-        #expect(read() == often - 3)
+        expect(read(), equals: often - 3)
     }
 
     @Test("RESTORE sets both") func restore() {
@@ -42,7 +43,7 @@ import Testing
         let payload = #""\x00\x01v\x0a\x00\x91\x08\xce\xb2\x198\x8a\xce""#
         _ = runner.run("RESTORE a 0 \(payload) IDLETIME 1000")
         _ = runner.run("RESTORE b 0 \(payload) FREQ 100")
-        #expect(runner.run("OBJECT IDLETIME a") == ":1000\r\n")
-        #expect(runner.run("OBJECT FREQ b") == ":100\r\n")
+        expect(runner.run("OBJECT IDLETIME a"), equals: ":1000\r\n")
+        expect(runner.run("OBJECT FREQ b"), equals: ":100\r\n")
     }
 }

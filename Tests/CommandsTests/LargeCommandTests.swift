@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -25,7 +26,7 @@ import Testing
                 runner.context.level = level
                 let reply = String(
                     decoding: runner.run(line).reply.prefix(expected.count), as: UTF8.self)
-                #expect(reply == expected)
+                expect(reply, equals: expected)
             }
         }
     }
@@ -47,7 +48,7 @@ import Testing
             let made = runner.run(line, line.hasPrefix("RESTORE") ? [payload] : []).madeByteCount
             let (used, weight) = (runner.keyspace.byteCount - before, runner.weight)
             let range = used / 2...used * 2
-            #expect(
+            expect(
                 used > 0 && range.contains(made) && range.contains(weight),
                 "\(line): \(used), \(made), \(weight)")
         }
@@ -63,7 +64,7 @@ import Testing
             ("LCS v1 v1", "-ERR"),
         ] {
             let reply = runner.run(line).text
-            #expect(reply.hasPrefix(expected), "\(line)")
+            expect(reply.hasPrefix(expected), "\(line)")
         }
     }
 
@@ -82,7 +83,7 @@ import Testing
         var runner = SuspendingRunner()
         let outcome = runner.run("RESTORE k 0", [payload], inlineWork: 1 << 20)
         let (wasSuspended, weight) = (runner.wasSuspended, runner.weight)
-        #expect(outcome.text == "+OK\r\n" && wasSuspended && weight > 500_000)
+        expect(outcome.text == "+OK\r\n" && wasSuspended && weight > 500_000)
     }
 
     @Test("a transaction may copy any existing value, but not multiply its own copies")

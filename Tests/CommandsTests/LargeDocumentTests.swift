@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -71,7 +72,7 @@ import Workloads
                 subject.run(line, more, inlineWork: 1 << (14 + random.below(8))),
                 judge.run(line, more)
             )
-            try #require(outcomes.0 == outcomes.1, "\(line)")
+            try require(outcomes.0 == outcomes.1, "\(line)")
             for line in ["RENAME a x", "RENAME x a", "RENAME b x", "RENAME x b"] { judge.run(line) }
             if hasOutline(subject.keyspace) { outlinedCount += 1 }
         }
@@ -80,7 +81,7 @@ import Workloads
             judge.keyspace.commitUndo()
         }
         let texts = (subject.run("JSON.MGET a b $"), judge.run("JSON.MGET a b $"))
-        #expect(texts.0 == texts.1 && outlinedCount > 500)
+        expect(texts.0 == texts.1 && outlinedCount > 500)
     }
 
     @Test(
@@ -99,6 +100,6 @@ import Workloads
             for line in lines { runner.run(line) }
             states.append(hasOutline(runner.keyspace))
         }
-        #expect(states == [false, false, true, true, false])
+        expect(states, equals: [false, false, true, true, false])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -29,14 +30,14 @@ import Testing
             }
             let (one, other) = (strings[0], strings[1])
             let found = LongestCommonSubsequence(of: one.span, and: other.span, tracesBack: true)
-            #expect(found.byteCount == longest(one, other))
+            expect(found.byteCount, equals: longest(one, other))
             let length = LongestCommonSubsequence(of: one.span, and: other.span, tracesBack: false)
-            #expect(length.byteCount == found.byteCount && length.bytes.isEmpty)
-            #expect(found.bytes.count == found.byteCount)
-            #expect(isSubsequence(found.bytes, of: one) && isSubsequence(found.bytes, of: other))
+            expect(length.byteCount == found.byteCount && length.bytes.isEmpty)
+            expect(found.bytes.count, equals: found.byteCount)
+            expect(isSubsequence(found.bytes, of: one) && isSubsequence(found.bytes, of: other))
             let matches = found.matches.reversed()
-            #expect(matches.flatMap { one[$0.first] } == found.bytes)
-            #expect(matches.flatMap { other[$0.second] } == found.bytes)
+            expect(matches.flatMap { one[$0.first] }, equals: found.bytes)
+            expect(matches.flatMap { other[$0.second] }, equals: found.bytes)
         }
     }
 
@@ -95,13 +96,13 @@ import Testing
             let (one, other) = (strings[0], strings[1])
             let found = LongestCommonSubsequence(of: one.span, and: other.span, tracesBack: true)
             let expected = tabled(one, other)
-            #expect(found.bytes == expected.bytes && found.matches == expected.matches)
+            expect(found.bytes == expected.bytes && found.matches == expected.matches)
         }
     }
 
     @Test("says how much room its table needs") func room() {
-        #expect(LongestCommonSubsequence.tableByteCount(0, 0) == 4)
-        #expect(LongestCommonSubsequence.tableByteCount(999, 99) == 400_000)
-        #expect(LongestCommonSubsequence.tableByteCount(.max / 2, 2) == nil)
+        expect(LongestCommonSubsequence.tableByteCount(0, 0), equals: 4)
+        expect(LongestCommonSubsequence.tableByteCount(999, 99), equals: 400_000)
+        expectNil(LongestCommonSubsequence.tableByteCount(.max / 2, 2))
     }
 }

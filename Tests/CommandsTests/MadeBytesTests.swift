@@ -1,4 +1,5 @@
 @testable import Commands
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -60,9 +61,9 @@ import Testing
     func counted(line: String, made: Int) throws {
         var keyspace = try keyspace()
         let done = try write(line, on: &keyspace)
-        #expect(done.made == made)
+        expect(done.made, equals: made)
         // The leader weighs by the state before it; a name's own bytes don't matter to it.
-        #expect(done.weight == made || line == "RENAME s s")
+        expect(done.weight == made || line == "RENAME s s")
     }
 
     @Test(
@@ -75,13 +76,13 @@ import Testing
         let before = keyspace.stateHash()
         let refused = try write(
             line, on: &keyspace, madeBefore: ExecutionContext.madeByteLimit - 3)
-        #expect(
-            refused.reply
-                == "-TRYAGAIN too much is being copied at the same time; nothing was done\r\n")
-        #expect(keyspace.stateHash() == before && refused.made == 0)
+        expect(
+            refused.reply,
+            equals: "-TRYAGAIN too much is being copied at the same time; nothing was done\r\n")
+        expect(keyspace.stateHash() == before && refused.made == 0)
         let done = try write(
             line, on: &keyspace, madeBefore: ExecutionContext.madeByteLimit - 2000)
-        #expect(!done.reply.hasPrefix("-") && keyspace.stateHash() != before)
+        expect(!done.reply.hasPrefix("-") && keyspace.stateHash() != before)
     }
 
     @Test("one value that is too large is an error for good") func tooLarge() throws {

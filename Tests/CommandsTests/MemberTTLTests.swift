@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -97,7 +98,7 @@ import Testing
                 (reply, expected) = (run("COPY", key, "k2", "REPLACE"), self[key].isEmpty ? 0 : 1)
                 if expected == 1 { self["k2"] = self[key] }
             }
-            #expect(reply == ["\(expected)"])
+            expect(reply, equals: ["\(expected)"])
             runner.now += Int64(generator.below(generator.chance(percent: 10) ? 40 : 3))
             // Expiry lags, so that commands meet members that are only hidden.
             if generator.chance(percent: 10) {
@@ -120,20 +121,21 @@ import Testing
                 (cursor, scanned) = (page[0], scanned + page.dropFirst())
             } while cursor != "0"
             replies.append(scanned.sorted())
-            #expect(replies.map { $0 == members } == replies.map { _ in true })
+            expect(replies.map { $0 == members }, equals: replies.map { _ in true })
             let window = run("SORT_RO", key, "BY", "nosort", "LIMIT", "1", "2")
-            #expect(window == Array(all.dropFirst().prefix(2)))
+            expect(window, equals: Array(all.dropFirst().prefix(2)))
             let counts = run("SCARD", key) + run("EXISTS", key)
-            #expect(counts == ["\(live.count)", live.isEmpty ? "0" : "1"])
+            expect(counts, equals: ["\(live.count)", live.isEmpty ? "0" : "1"])
             let (distinct, repeated) = (run("SRANDMEMBER", key, "2"), run("SRANDMEMBER", key, "-3"))
-            #expect(
+            expect(
                 Set(distinct).count == min(2, live.count)
                     && repeated.count == (live.isEmpty ? 0 : 3))
-            #expect(Set(distinct + repeated).isSubset(of: members))
+            expect(Set(distinct + repeated).isSubset(of: members))
             let asked = (0..<4).map { _ in member() }
             let times = run(["SPEXPIRETIME", key, "MEMBERS", "4"] + asked)
-            #expect(
-                times == asked.map { live[$0].map { $0 == Self.never ? "-1" : "\($0)" } ?? "-2" })
+            expect(
+                times,
+                equals: asked.map { live[$0].map { $0 == Self.never ? "-1" : "\($0)" } ?? "-2" })
         }
     }
 
@@ -157,7 +159,7 @@ import Testing
             if step % 3 == 0 { trial.check("k\(trial.generator.below(3))") }
             if trial.runner.keyspace.continueSnapshot(byteBudget: 1) {
                 let decoded = try Self.decode(trial.runner.keyspace.takeSnapshotOutput())
-                #expect(decoded == hashAtSnapshot)
+                expect(decoded, equals: hashAtSnapshot)
             }
         }
         trial.runner.pass(100)
@@ -166,7 +168,7 @@ import Testing
             _ = trial.runner.run("DEL \(key)")
         }
         let byteCount = trial.runner.keyspace.byteCount
-        #expect(byteCount == 0)
+        expect(byteCount, equals: 0)
     }
 
     @Test("a few live members are found among many expired ones, at little cost")
@@ -183,10 +185,10 @@ import Testing
         {
             let expected = runner.run(shape.replacing("%", with: "live"))
             let reply = runner.run(shape.replacing("%", with: "k"))
-            #expect(reply == expected)
+            expect(reply, equals: expected)
         }
         let work = runner.lastWork
-        #expect(work < 200 * ValueType.set.copiedElementByteCount)
+        expect(work, below: 200 * ValueType.set.copiedElementByteCount)
     }
 
     @Test("a restore that extends TTLs extends those of members", arguments: [1, 300, 40_000])
@@ -207,10 +209,10 @@ import Testing
         let isRefused =
             (try? target.keyspace.restore(
                 records, of: key.span, at: &place, level: ApplyLevel.memberDeadlines - 1)) == nil
-        #expect(isRefused)
+        expect(isRefused)
         try target.keyspace.restore(records, of: key.span, at: &place)
         let times =
             target.run("SPTTL k MEMBERS 3 1 \(long) kept") + target.run("STTL k MEMBERS 1 1")
-        #expect(times == "*3\r\n:1500\r\n:1500\r\n:-1\r\n*1\r\n:2\r\n")
+        expect(times, equals: "*3\r\n:1500\r\n:1500\r\n:-1\r\n*1\r\n:2\r\n")
     }
 }

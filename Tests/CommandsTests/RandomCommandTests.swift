@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -111,7 +112,7 @@ import Testing
                 if !piece.isLast { try restore(piece, from: byteCount, in: &keyspace) }
                 byteCount += piece.records.count
             }
-            #expect(pieces.isComplete)
+            expect(pieces.isComplete)
             while keyspace.isSnapshotUnderWay { _ = keyspace.continueSnapshot(byteBudget: 1 << 20) }
         }
         var place = keyspace.locate(other.key.span, now: .min)
@@ -125,7 +126,7 @@ import Testing
         var place = keyspace.locate(piece.key.span, now: .min)
         let isTaken = try keyspace.restore(
             piece.records, from: offset, isLast: piece.isLast, of: piece.key.span, at: &place)
-        #expect(isTaken)
+        expect(isTaken)
     }
 
     private func check(_ shapes: [String], seed: UInt64) throws {
@@ -148,9 +149,9 @@ import Testing
             }
             let line = Self.line(&generator, of: shapes)
             let replies = (one.run(line), other.run(line))
-            #expect(replies.0 == replies.1, "\(line)")
+            expect(replies.0, equals: replies.1, "\(line)")
             if step % 100 == 99 {
-                #expect(one.keyspace.stateHash() == other.keyspace.stateHash(), "step \(step)")
+                expect(one.keyspace.stateHash(), equals: other.keyspace.stateHash(), "step \(step)")
             }
             // A snapshot is always under way: its state is that of when it began.
             guard one.keyspace.isSnapshotUnderWay else {
@@ -160,9 +161,10 @@ import Testing
                     try decoder.decode(records, in: 0..<records.count)
                     var restored = Keyspace(hashSecret: 0)
                     decoder.finish(into: &restored)
-                    #expect(restored.stateHash() == stateAtSnapshot, "step \(step)")
-                    #expect(restored.expiringKeyCount == expiringAtSnapshot, "step \(step)")
-                    #expect(try Self.restoredByKeys(records) == stateAtSnapshot, "step \(step)")
+                    expect(restored.stateHash(), equals: stateAtSnapshot, "step \(step)")
+                    expect(restored.expiringKeyCount, equals: expiringAtSnapshot, "step \(step)")
+                    try expect(
+                        Self.restoredByKeys(records), equals: stateAtSnapshot, "step \(step)")
                 }
                 stateAtSnapshot = one.keyspace.stateHash()
                 expiringAtSnapshot = one.keyspace.expiringKeyCount
@@ -172,7 +174,7 @@ import Testing
             _ = one.keyspace.continueSnapshot(byteBudget: 2000)
         }
         // Few of these would mean that the test no longer meets them.
-        #expect(one.peekedCount > 100)
+        expect(one.peekedCount, above: 100)
     }
 }
 

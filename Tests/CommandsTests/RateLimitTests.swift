@@ -1,4 +1,5 @@
 @testable import Commands
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -60,35 +61,35 @@ private struct PlainLimit {
             }
             let cost = generator.below(12) == 0 ? -generator.below(5) : generator.below(6)
             let reply = numbers(runner.run("RATE.LIMIT k\(pairs) COST \(cost)"))
-            try #require(reply.count == 4)
+            try require(reply.count == 4)
             if reply[0] == 1 {
-                #expect(cost <= 0 || !limits.contains { $0.mustDeny(cost, at: runner.now) })
-                #expect(reply[2] == 0)
+                expect(cost <= 0 || !limits.contains { $0.mustDeny(cost, at: runner.now) })
+                expect(reply[2], equals: 0)
                 for index in limits.indices {
                     if cost > 0 { limits[index].taken.append((runner.now, cost)) }
                     if cost < 0 { limits[index].giveBack(-cost, at: runner.now) }
                 }
             } else {
                 deniedCount += 1
-                #expect(cost > 0 && limits.contains { $0.mayDeny(cost, at: runner.now) })
-                #expect((reply[2] == -1) == limits.contains { cost > $0.max })
+                expect(cost > 0 && limits.contains { $0.mayDeny(cost, at: runner.now) })
+                expect((reply[2] == -1), equals: limits.contains { cost > $0.max })
             }
             for remaining in 0...Int(reply[1]) where remaining > 0 {
-                #expect(!limits.contains { $0.mustDeny(remaining, at: runner.now) }, "\(step)")
+                expect(!limits.contains { $0.mustDeny(remaining, at: runner.now) }, "\(step)")
             }
-            #expect(reply[3] <= longest + longest / 64)
-            #expect((reply[3] > 0) == (runner.run("EXISTS k") == ":1\r\n"))
+            expect(reply[3], atMost: longest + longest / 64)
+            expect((reply[3] > 0), equals: (runner.run("EXISTS k") == ":1\r\n"))
             // Who waits as long as told is allowed, and nobody before.
             guard reply[2] > 0, generator.below(3) == 0 else { continue }
             runner.now += reply[2] - 1
-            #expect(numbers(runner.run("RATE.LIMIT k\(pairs) COST \(cost)"))[0] == 0)
+            expect(numbers(runner.run("RATE.LIMIT k\(pairs) COST \(cost)"))[0], equals: 0)
             runner.now += 1
-            #expect(numbers(runner.run("RATE.LIMIT k\(pairs) COST \(cost)"))[0] == 1)
+            expect(numbers(runner.run("RATE.LIMIT k\(pairs) COST \(cost)"))[0], equals: 1)
             for index in limits.indices { limits[index].taken.append((runner.now, cost)) }
         }
-        #expect(deniedCount > 0)
+        expect(deniedCount, above: 0)
         runner.now += longest + longest / 64
-        #expect(runner.run("EXISTS k") == ":0\r\n")
+        expect(runner.run("EXISTS k"), equals: ":0\r\n")
     }
 
     @Test("the greatest numbers don't overflow") func greatest() {
@@ -96,13 +97,13 @@ private struct PlainLimit {
         let most = "9007199254740992"
         let line = "RATE.LIMIT k \(most) \(most) \(most) 1 COST "
         let end = numbers(runner.run(line + most))[3]
-        #expect(end >= 1 << 53 && end <= (1 << 53) / 64 * 65)
-        #expect(numbers(runner.run(line + "1")) == [0, 0, end, end])
+        expect(end >= 1 << 53 && end <= (1 << 53) / 64 * 65)
+        expect(numbers(runner.run(line + "1")), equals: [0, 0, end, end])
         runner.now += 1
-        #expect(numbers(runner.run(line + "-" + most)) == [1, 1 << 53, 0, 0])
-        #expect(
-            runner.run("CL.THROTTLE c 9223372036854775806 1 9223372036 -9223372036854775808")
-                == "*5\r\n:0\r\n:9223372036854775807\r\n:9223372036854775807\r\n:-1\r\n:0\r\n")
+        expect(numbers(runner.run(line + "-" + most)), equals: [1, 1 << 53, 0, 0])
+        expect(
+            runner.run("CL.THROTTLE c 9223372036854775806 1 9223372036 -9223372036854775808"),
+            equals: "*5\r\n:0\r\n:9223372036854775807\r\n:9223372036854775807\r\n:-1\r\n:0\r\n")
     }
 
     @Test("a limit that is used now and then takes less than 100 bytes") func memory() throws {
@@ -111,21 +112,21 @@ private struct PlainLimit {
             _ = runner.run("RATE.LIMIT api:1234567 10 1000 1000 3600000")
             runner.now += 300_000
         }
-        let byteCount = try #require(
+        let byteCount = try require(
             Int(runner.run("MEMORY USAGE api:1234567").dropFirst().dropLast(2)))
-        #expect(byteCount < 100)
+        expect(byteCount, below: 100)
     }
 
     @Test("limits with other periods stay until they are free, and there may be 32") func kept() {
         var runner = CommandRunner()
         for period in 1...32 {
-            #expect(numbers(runner.run("RATE.LIMIT k 1 \(period * 1000)"))[0] == 1)
+            expect(numbers(runner.run("RATE.LIMIT k 1 \(period * 1000)"))[0], equals: 1)
         }
-        #expect(runner.run("RATE.LIMIT k 1 99").hasPrefix("-ERR the key has limits with other"))
-        #expect(numbers(runner.run("RATE.LIMIT k 1 99 COST 0")) == [1, 1, 0, 0])
-        #expect(numbers(runner.run("RATE.LIMIT k 2 32000"))[0] == 1)
+        expect(runner.run("RATE.LIMIT k 1 99").hasPrefix("-ERR the key has limits with other"))
+        expect(numbers(runner.run("RATE.LIMIT k 1 99 COST 0")), equals: [1, 1, 0, 0])
+        expect(numbers(runner.run("RATE.LIMIT k 2 32000"))[0], equals: 1)
         runner.now += 1020
-        #expect(numbers(runner.run("RATE.LIMIT k 1 99"))[0] == 1)
+        expect(numbers(runner.run("RATE.LIMIT k 1 99"))[0], equals: 1)
     }
 
     // MARK: Peeks
@@ -161,19 +162,19 @@ private struct PlainLimit {
     @Test("what is denied is final, unless something became free since the last entry")
     func peeks() throws {
         let take = "RATE.LIMIT k 4 10000"
-        #expect(
-            try peek(take, now: 8000, present: 9000)
-                == Peek(isFinal: true, isUncertain: false, numbers: [0, 0, 7436, 9006]))
-        #expect(try !peek(take, now: 8000, present: 16_436).isFinal)
-        #expect(try peek(take + " COST 4", now: 8000, present: 16_436).isUncertain)
-        #expect(
-            try peek(take + " COST 4", now: 16_436, present: 17_000)
-                == Peek(isFinal: true, isUncertain: false, numbers: [0, 3, 1006, 1006]))
-        #expect(try peek(take + " COST 0", now: 8000, present: 16_436).isUncertain)
-        #expect(try peek(take + " COST 0", now: 8000, present: 19_000).isUncertain)
-        #expect(
-            try peek(take + " COST 0", now: 19_000, present: 20_000)
-                == Peek(isFinal: true, isUncertain: false, numbers: [1, 4, 0, 0]))
-        #expect(try !peek(take + " COST -1", now: 8000, present: 9000).isFinal)
+        try expect(
+            peek(take, now: 8000, present: 9000),
+            equals: Peek(isFinal: true, isUncertain: false, numbers: [0, 0, 7436, 9006]))
+        expect(try !peek(take, now: 8000, present: 16_436).isFinal)
+        expect(try peek(take + " COST 4", now: 8000, present: 16_436).isUncertain)
+        try expect(
+            peek(take + " COST 4", now: 16_436, present: 17_000),
+            equals: Peek(isFinal: true, isUncertain: false, numbers: [0, 3, 1006, 1006]))
+        expect(try peek(take + " COST 0", now: 8000, present: 16_436).isUncertain)
+        expect(try peek(take + " COST 0", now: 8000, present: 19_000).isUncertain)
+        try expect(
+            peek(take + " COST 0", now: 19_000, present: 20_000),
+            equals: Peek(isFinal: true, isUncertain: false, numbers: [1, 4, 0, 0]))
+        expect(try !peek(take + " COST -1", now: 8000, present: 9000).isFinal)
     }
 }

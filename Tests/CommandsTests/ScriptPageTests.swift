@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -78,13 +79,13 @@ import Testing
         let all = try [kind.replica(names, compactCount: 1024), shrunk, shrunk.restored()]
         // A snapshot in progress holds on to removed elements.
         shrunk.keyspace.beginSnapshot()
-        try #require(Set(all.map { $0.keyspace.stateHash() }).count == 1)
+        try require(Set(all.map { $0.keyspace.stateHash() }).count == 1)
         return all
     }
 
     private func agreed(_ line: String, _ replicas: [ScriptReplica]) throws -> ScriptReplica.Reply {
         let replies = try replicas.map { try $0.run(line) }
-        try #require(replies.allSatisfy { $0 == replies[0] }, "\(line): \(replies)")
+        try require(replies.allSatisfy { $0 == replies[0] }, "\(line): \(replies)")
         return replies[0]
     }
 
@@ -97,7 +98,7 @@ import Testing
             cursor = page.cursor
             found += page.names
             pageCount += 1
-            try #require(pageCount < 5000)
+            try require(pageCount < 5000)
         } while cursor != "0"
         return found
     }
@@ -110,8 +111,9 @@ import Testing
         var generator = SeededGenerator(seed: UInt64(size))
         let names = names(size)
         let replicas = try replicas(kind, names)
-        #expect(
-            try scanAll(kind) { try agreed("\($0) COUNT 300", replicas) }.sorted() == names.sorted()
+        try expect(
+            scanAll(kind) { try agreed("\($0) COUNT 300", replicas) }.sorted(),
+            equals: names.sorted()
         )
         for cursor in [1, 1 << 32, 1 << 33 - 1, 1 << 48 - 1, 1 << 52, UInt64.max] {
             _ = try agreed("\(kind.rawValue) \(cursor) COUNT \(Int64.max) MATCH m1*", replicas)
@@ -122,7 +124,7 @@ import Testing
             _ = try agreed(kind == .keys ? "RANDOMKEY" : "MEMORY USAGE c", replicas)
             let reply = try agreed("\(scan) COUNT \(1 + generator.below(40))", replicas)
             let page = kind.page(reply)
-            #expect(page.cursor.count <= 14)
+            expect(page.cursor.count, atMost: 14)
             let victim = names[generator.below(size)]
             lasting.remove(victim)
             var changes = [kind.remove(victim), kind.add("new\(generator.next())")]
@@ -130,8 +132,8 @@ import Testing
             for replica in replicas { for change in changes { try replica.run(change) } }
             return reply
         }
-        #expect(lasting.isSubset(of: found))
-        #expect(Set(found).count == found.count)
+        expect(lasting.isSubset(of: found))
+        expect(Set(found).count, equals: found.count)
     }
 
     @Test(
@@ -142,14 +144,14 @@ import Testing
         let found = try scanAll(kind) { scan in
             let reply = try replica.run("\(scan) COUNT 1")
             let page = kind.page(reply).names
-            #expect(page.count == 1 || page == Self.colliding.sorted())
-            #expect((64...128).contains(reply.work))
+            expect(page.count == 1 || page == Self.colliding.sorted())
+            expect((64...128).contains(reply.work))
             return reply
         }
-        #expect(found.count == 1100)
+        expect(found.count, equals: 1100)
         replica.context.level = ApplyLevel.longCommands - 1
         let whole = kind.page(try replica.run("\(kind.rawValue) 77 COUNT 1"))
-        #expect(whole.cursor == "0" && whole.names.count == 1100)
+        expect(whole.cursor == "0" && whole.names.count == 1100)
     }
 
     @Test("a page ends early in an emptied range of a table", arguments: [Kind.keys, .hash])
@@ -157,8 +159,8 @@ import Testing
         let names = names(1400).filter { Self.position(of: $0) >= 1 << 31 }
         let replicas = try replicas(kind, names)
         let first = kind.page(try agreed("\(kind.rawValue) 0", replicas))
-        #expect(first.names.isEmpty && first.cursor != "0")
-        #expect(try scanAll(kind) { try agreed($0, replicas) }.sorted() == names.sorted())
+        expect(first.names.isEmpty && first.cursor != "0")
+        try expect(scanAll(kind) { try agreed($0, replicas) }.sorted(), equals: names.sorted())
     }
 
     @Test("a scan can alternate between a script and a client", arguments: Kind.allCases)
@@ -170,17 +172,17 @@ import Testing
         let found = try scanAll(kind) { scan in
             inScript.toggle()
             let reply = try replica.run("\(scan) COUNT 1", inScript: inScript)
-            #expect(UInt64(reply.strings[0]) ?? .max < UInt64(1) << 53)
+            expect(UInt64(reply.strings[0]) ?? .max, below: UInt64(1) << 53)
             return reply
         }
-        #expect(found.sorted() == names.sorted())
+        expect(found.sorted(), equals: names.sorted())
     }
 
     @Test("small values come whole, in their own order", arguments: [Kind.hash, .set, .sortedSet])
     func smallValues(kind: Kind) throws {
         let replica = try kind.replica(names(128))
         let scan = "\(kind.rawValue) 0 COUNT 1"
-        #expect(try replica.run(scan).text == replica.run(scan, inScript: false).text)
+        try expect(replica.run(scan).text, equals: replica.run(scan, inScript: false).text)
     }
 
     @Test("many or large elements count against the work limit", arguments: Kind.allCases)
@@ -188,7 +190,7 @@ import Testing
         for names in [names(600), [String(repeating: "n", count: 70_000)]] {
             let replica = try kind.replica(names)
             let scan = "\(kind.rawValue) 0 COUNT 1000000"
-            #expect(kind.page(try replica.run(scan)).names.count == names.count)
+            expect(kind.page(try replica.run(scan)).names.count, equals: names.count)
             replica.context.scriptTerms.workLimit = 5000
             #expect(throws: CommandError.self) { try replica.run(scan) }
         }
@@ -208,9 +210,9 @@ import Testing
 
     @Test("KEYS is sorted, and its matches must fit the script's memory") func keys() throws {
         let replicas = try replicas(.keys, names(600))
-        #expect(try agreed("KEYS *", replicas).strings == names(600).sorted())
+        try expect(agreed("KEYS *", replicas).strings, equals: names(600).sorted())
         replicas[0].context.scriptMemoryLeft = 10_000
-        #expect(try agreed("KEYS x*", replicas).strings == Self.colliding.sorted())
+        try expect(agreed("KEYS x*", replicas).strings, equals: Self.colliding.sorted())
         #expect(throws: CommandError.self) { try replicas[0].run("KEYS *") }
     }
 
@@ -220,16 +222,17 @@ import Testing
             try replica.run("SET \(name) v PX 5")
             if name != "m2" { try replica.run("HPEXPIRE c 5 FIELDS 1 \(name)") }
         }
-        #expect(try scanAll(.keys) { try replica.run("\($0) TYPE hash") } == ["c"])
-        #expect(try scanAll(.keys) { try replica.run("\($0) MATCH x*") } == Self.colliding.sorted())
+        try expect(scanAll(.keys) { try replica.run("\($0) TYPE hash") }, equals: ["c"])
+        try expect(
+            scanAll(.keys) { try replica.run("\($0) MATCH x*") }, equals: Self.colliding.sorted())
         replica.context.now += 5
         let replicas = [replica, try replica.restored()]
-        #expect(try scanAll(.keys) { try agreed($0, replicas) } == ["c"])
-        #expect(try scanAll(.hash) { try agreed($0, replicas) } == ["m2"])
-        #expect(try replica.run("HSCAN c 0 COUNT 600 NOVALUES").strings == ["0", "m2"])
-        #expect(try agreed("RANDOMKEY", replicas).strings == ["c"])
+        try expect(scanAll(.keys) { try agreed($0, replicas) }, equals: ["c"])
+        try expect(scanAll(.hash) { try agreed($0, replicas) }, equals: ["m2"])
+        try expect(replica.run("HSCAN c 0 COUNT 600 NOVALUES").strings, equals: ["0", "m2"])
+        try expect(agreed("RANDOMKEY", replicas).strings, equals: ["c"])
         try replica.run("DEL c")
-        #expect(try replica.run("RANDOMKEY").text == "$-1\r\n")
+        try expect(replica.run("RANDOMKEY").text, equals: "$-1\r\n")
     }
 
     @Test("RANDOMKEY reaches every key at a small cost", arguments: [0, 3, 100])
@@ -239,10 +242,10 @@ import Testing
         for seed in 0...UInt64(size * 20) {
             replica.context.seed = seed
             let reply = try replica.run("RANDOMKEY")
-            #expect(reply.work < 40 * 64)
+            expect(reply.work, below: 40 * 64)
             drawn.formUnion(reply.strings)
         }
-        #expect(drawn.count == size)
+        expect(drawn.count, equals: size)
     }
 
     @Test(
@@ -251,7 +254,7 @@ import Testing
         [20, 1500])
     func memoryUsage(prefix: String, size: Int) throws {
         let replica = ScriptReplica()
-        #expect(try replica.run("MEMORY USAGE c").text == "$-1\r\n")
+        try expect(replica.run("MEMORY USAGE c").text, equals: "$-1\r\n")
         for index in 0..<size {
             try replica.run("\(prefix) element:\(index)" + (prefix == "HSET c" ? " value" : ""))
         }
@@ -260,7 +263,7 @@ import Testing
             replica.run("MEMORY USAGE c SAMPLES 0", inScript: false),
         ]
         let sizes = replies.compactMap { Int($0.strings[0].dropFirst()) }
-        #expect(sizes[0] < 2 * sizes[1] && sizes[1] < 2 * sizes[0], "\(sizes)")
+        expect(sizes[0] < 2 * sizes[1] && sizes[1] < 2 * sizes[0], "\(sizes)")
         #expect(throws: CommandError.self) { try replica.run("MEMORY USAGE c SAMPLES -1") }
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Search
@@ -25,7 +26,7 @@ import Workloads
         var reader = ReplyReader()
         let arguments = words.dropFirst().map { Array($0.utf8) }
         reader.feed(runner.run(words[0], arguments, inlineWork: inlineWork).reply)
-        return try #require(try reader.next())
+        return try require(try reader.next())
     }
 
     @Test(
@@ -67,12 +68,12 @@ import Workloads
                     replies.append(try run(words, on: &runner, inlineWork: inlineWork))
                     if runner.wasSuspended { suspendedCount += 1 }
                 }
-                try #require(search.fault(in: replies) == nil)
+                try require(search.fault(in: replies) == nil)
                 if !replies[1].words.isEmpty { foundCount += 1 }
             }
         }
         if isRecording { runner.keyspace.commitUndo() }
-        #expect(foundCount > 100 && suspendedCount > 100)
+        expect(foundCount > 100 && suspendedCount > 100)
     }
 
     @Test("the bytes of a definition in a snapshot never change") func golden() {
@@ -83,7 +84,7 @@ import Workloads
             "0100000069",
             "06000000534348454d41", "0100000074", "03000000544147", "08", "0100000000000000",
         ]
-        #expect(hex.joined() == expected.joined())
+        expect(hex.joined(), equals: expected.joined())
     }
 
     @Test("a document too large for the event loop is indexed by the next search") func deferred() {
@@ -93,11 +94,11 @@ import Workloads
         runner.run("JSON.SET k $", [Array(#"{"padding":"\#(padding)","t":"new"}"#.utf8)])
         let work = runner.keyspace.updateIndexes(work: 1 << 20, builds: true)
         let unindexedCount = runner.keyspace.unindexedCount
-        #expect(work < 4096 && unindexedCount == 0)
+        expect(work < 4096 && unindexedCount == 0)
         for suspends in [true, false] {
             let reply = runner.run("FT.SEARCH i @t:{new} NOCONTENT", inlineWork: 1 << 20).text
             let wasSuspended = runner.wasSuspended
-            #expect(reply == "*2\r\n:1\r\n$1\r\nk\r\n" && wasSuspended == suspends)
+            expect(reply == "*2\r\n:1\r\n$1\r\nk\r\n" && wasSuspended == suspends)
         }
     }
 
@@ -114,13 +115,13 @@ import Workloads
             runner.keyspace.updateIndexes(work: .max, builds: true)
         }
         let extra = runner.keyspace.memoryByteCount - plain.keyspace.memoryByteCount
-        #expect(extra > 300 * 3 * 16)
+        expect(extra, above: 300 * 3 * 16)
         runner.run(removal, removal == "DEL" ? numberedWords(300) { "k\($0)" } : [])
         runner.keyspace.updateIndexes(work: .max, builds: true)
         while runner.keyspace.hasGarbage { runner.keyspace.freeSome(limit: 3) }
         let keys = removal == "FT.DROPINDEX i" ? plain.keyspace.memoryByteCount : 0
         let (left, garbage) = (runner.keyspace.memoryByteCount, runner.keyspace.garbageByteCount)
-        #expect(left == (removal == "DEL" ? definitionByteCount : keys) && garbage == 0)
+        expect(left == (removal == "DEL" ? definitionByteCount : keys) && garbage == 0)
     }
 
     @Test(
@@ -134,8 +135,8 @@ import Workloads
             outcomes.append(runner.run("FT.SEARCH i '\(query)' DIALECT 2"))
         }
         let scan = runner.run("FT.SEARCH i -@t:{all}")
-        #expect(outcomes[0] == outcomes[1] && outcomes[0].text.contains("all,id7"))
-        #expect(scan.commonWork > 4 * outcomes[1].commonWork)
+        expect(outcomes[0] == outcomes[1] && outcomes[0].text.contains("all,id7"))
+        expect(scan.commonWork, above: 4 * outcomes[1].commonWork)
     }
 
     @Test("a result that a passed deadline may change is uncertain") func uncertainDeadline() {
@@ -144,7 +145,7 @@ import Workloads
             runner.context.present = runner.context.now + Int64(elapsed)
             runner.run("FT.SEARCH i @t:{a} NOCONTENT")
             let isUncertain = runner.context.report.sawUncertainDeadline
-            #expect(isUncertain == expected)
+            expect(isUncertain, equals: expected)
         }
     }
 
@@ -161,7 +162,7 @@ import Workloads
             runner.context.now += elapsed
             replies.append(runner.run("FT.SEARCH i @b:{wanted} NOCONTENT").text)
         }
-        #expect(replies == ["*1\r\n:0\r\n", "*2\r\n:1\r\n$1\r\nk\r\n"])
+        expect(replies, equals: ["*1\r\n:0\r\n", "*2\r\n:1\r\n$1\r\nk\r\n"])
     }
 
     @Test("the indexes of a database have a limited number of prefixes") func prefixLimit() {
@@ -173,7 +174,7 @@ import Workloads
         let replies = ["FT.CREATE j SCHEMA t TAG", "FT.DROPINDEX i0", "FT.CREATE j SCHEMA t TAG"]
             .map { runner.run($0).text }
         let refusal = "-ERR the indexes of a database may have 20000 prefixes in all\r\n"
-        #expect(replies == [refusal, "+OK\r\n", "+OK\r\n"])
+        expect(replies, equals: [refusal, "+OK\r\n", "+OK\r\n"])
     }
 
     @Test("a database has a limited number of indexes and aliases") func nameLimit() {
@@ -184,12 +185,12 @@ import Workloads
         let lines = ["FT.CREATE k SCHEMA t TAG", "FT.ALIASADD k i", "FT.ALIASUPDATE j100001 i"]
         let replies = (lines + ["FT.ALTER i SCHEMA ADD n NUMERIC"]).map { runner.run($0).text }
         let refusal = "-ERR a database may have 10000 indexes and aliases\r\n"
-        #expect(replies == [refusal, refusal, "+OK\r\n", "+OK\r\n"])
+        expect(replies, equals: [refusal, refusal, "+OK\r\n", "+OK\r\n"])
     }
 
     @Test("the sharded keyspace has no indexes") func sharded() {
         var runner = CommandRunner()
         let reply = runner.run("FT.CREATE i SCHEMA t TAG")
-        #expect(reply.hasPrefix("-ERR search indexes need a database on one shard"))
+        expect(reply.hasPrefix("-ERR search indexes need a database on one shard"))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -25,8 +26,9 @@ import Testing
             asked.append(requests.map { String(decoding: $0.words[0], as: UTF8.self) })
             step = then(replies, 0)
         }
-        #expect(
-            asked == [
+        expect(
+            asked,
+            equals: [
                 ["SHARDING-BEGIN"], Array(repeating: "PARTITION-MAKE", count: 4),
                 Array(repeating: "DEL", count: 4), ["SHARDING-BEGIN"],
             ])
@@ -34,6 +36,6 @@ import Testing
             Issue.record("it ended: \(step)")
             return
         }
-        #expect(last.count == 4)
+        expect(last.count, equals: 4)
     }
 }

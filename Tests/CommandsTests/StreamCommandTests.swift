@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -27,7 +28,7 @@ import Testing
             var peekContext = context
             let isFinal = try peek?(runner.keyspace, request, &peekContext, &peeked) ?? false
             try body(&runner.keyspace, request, &context, &reply)
-            #expect(!isFinal || context.report.wait == nil, "a peek can't wait")
+            expect(!isFinal || context.report.wait == nil, "a peek can't wait")
         case .session, .script, .message: Issue.record("\(line) is the node's")
         }
         return (String(decoding: reply.bytes, as: UTF8.self), context.report.wait)
@@ -38,22 +39,22 @@ import Testing
         var runner = CommandRunner()
         _ = runner.run("XADD {s}a 5 a 1")
         let waiting = try run("XREAD BLOCK 70 STREAMS {s}a {s}b {s}a $ $ 7-1", on: &runner)
-        #expect(waiting.reply.isEmpty)
-        #expect(waiting.wait?.milliseconds == 70)
-        let again = try #require(waiting.wait?.request)
+        expect(waiting.reply.isEmpty)
+        expect(waiting.wait?.milliseconds, equals: 70)
+        let again = try require(waiting.wait?.request)
         var frame = RequestFrame()
         _ = try RequestParser().parse(again.span, into: &frame)
         let request = Request(bytes: again.span, frame: frame)
         let words = (0..<request.count).map { String(decoding: request.copy($0), as: UTF8.self) }
-        #expect(
-            words.joined(separator: " ")
-                == "XREAD BLOCK 70 STREAMS {s}a {s}b {s}a 5-0 0-0 7-1")
+        expect(
+            words.joined(separator: " "),
+            equals: "XREAD BLOCK 70 STREAMS {s}a {s}b {s}a 5-0 0-0 7-1")
         _ = runner.run("XADD {s}b 1 a 1")
         let served = try run(words.joined(separator: " "), on: &runner)
-        #expect(served.wait == nil)
-        #expect(
-            served.reply.replacing("\r\n", with: " ")
-                == "*1 *2 $4 {s}b *1 *2 $3 1-0 *2 $1 a $1 1 ")
+        expectNil(served.wait)
+        expect(
+            served.reply.replacing("\r\n", with: " "),
+            equals: "*1 *2 $4 {s}b *1 *2 $3 1-0 *2 $1 a $1 1 ")
     }
 
     @Test(
@@ -89,11 +90,11 @@ import Testing
     func waits(line: String, milliseconds: Int64?) throws {
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s g 0 MKSTREAM")
-        #expect(runner.run(line) == "*-1\r\n")
+        expect(runner.run(line), equals: "*-1\r\n")
         let found = try run(line, on: &runner)
-        #expect(found.wait?.milliseconds == milliseconds)
-        #expect(found.wait?.request == nil)
-        #expect(found.reply == (milliseconds == nil ? "*-1\r\n" : ""))
+        expect(found.wait?.milliseconds, equals: milliseconds)
+        expectNil(found.wait?.request)
+        expect(found.reply, equals: (milliseconds == nil ? "*-1\r\n" : ""))
     }
 
     @Test("no new entry gets in front of one that is due and not in the stream yet")
@@ -102,25 +103,25 @@ import Testing
         func id(_ milliseconds: Int64, _ sequence: Int) -> String {
             "$15\r\n\(1_700_000_000_000 + milliseconds)-\(sequence)\r\n"
         }
-        #expect(runner.run("XADD s DELAY 10 * a 1") == id(10, 0))
-        #expect(runner.run("XADD s DELAY 30 * a 1") == id(30, 1))
+        expect(runner.run("XADD s DELAY 10 * a 1"), equals: id(10, 0))
+        expect(runner.run("XADD s DELAY 30 * a 1"), equals: id(30, 1))
         runner.now += 50
-        #expect(runner.run("XADD s * a 1") == id(9, 0))
-        #expect(runner.run("XADD s * a 1") == id(9, 1))
-        #expect(runner.run("XLEN s") == ":2\r\n")
+        expect(runner.run("XADD s * a 1"), equals: id(9, 0))
+        expect(runner.run("XADD s * a 1"), equals: id(9, 1))
+        expect(runner.run("XLEN s"), equals: ":2\r\n")
         runner.keyspace.expireStep(now: runner.now, limit: 1)
-        #expect(runner.run("XADD s * a 1") == id(29, 0))
+        expect(runner.run("XADD s * a 1"), equals: id(29, 0))
         runner.keyspace.expireStep(now: runner.now, limit: 1)
-        #expect(runner.run("XADD s * a 1") == id(50, 0))
-        #expect(runner.run("XLEN s") == ":6\r\n")
+        expect(runner.run("XADD s * a 1"), equals: id(50, 0))
+        expect(runner.run("XLEN s"), equals: ":6\r\n")
     }
 
     @Test("a consumer's history never waits") func history() throws {
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s g 0 MKSTREAM")
         let found = try run("XREADGROUP GROUP g c BLOCK 5 STREAMS s 0", on: &runner)
-        #expect(found.wait == nil)
-        #expect(found.reply == "*1\r\n*2\r\n$1\r\ns\r\n*0\r\n")
+        expectNil(found.wait)
+        expect(found.reply, equals: "*1\r\n*2\r\n$1\r\ns\r\n*0\r\n")
     }
 
     @Test("a consumer that asks again and again costs an entry of the log each second at most")
@@ -129,10 +130,10 @@ import Testing
         _ = runner.run("XGROUP CREATE s g 0 MKSTREAM")
         for _ in 0..<100 {
             runner.now += 50
-            #expect(runner.run("XREADGROUP GROUP g c STREAMS s >") == "*-1\r\n")
+            expect(runner.run("XREADGROUP GROUP g c STREAMS s >"), equals: "*-1\r\n")
         }
         // The first makes the consumer; then one in 20 notes that it was seen.
-        #expect(runner.peekedCount == 95)
+        expect(runner.peekedCount, equals: 95)
     }
 
     // MARK: Keys
@@ -144,8 +145,8 @@ import Testing
             ("xreadgroup", .xreadgroup),
         ] {
             let row = try CommandTable.standard.row(name).keys.positions
-            #expect(row.first == command.keys.first)
-            #expect(row.token == command.keys.token)
+            expect(row.first, equals: command.keys.first)
+            expect(row.token, equals: command.keys.token)
         }
     }
 
@@ -153,9 +154,10 @@ import Testing
     func misleadingName() {
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s g 0 MKSTREAM")
-        #expect(
-            runner.run("XREADGROUP NOACK GROUP g streams STREAMS s >") == "-ERR syntax error\r\n")
-        #expect(runner.run("XREADGROUP GROUP g streams NOACK STREAMS s >") == "*-1\r\n")
+        expect(
+            runner.run("XREADGROUP NOACK GROUP g streams STREAMS s >"),
+            equals: "-ERR syntax error\r\n")
+        expect(runner.run("XREADGROUP GROUP g streams NOACK STREAMS s >"), equals: "*-1\r\n")
     }
 
     // MARK: Trimming
@@ -181,7 +183,7 @@ import Testing
     func approximateTrimming(lines: [String], removed: [Int]) {
         var runner = runner(entryCount: 1000)
         for (line, count) in zip(lines, removed) {
-            #expect(runner.run("XTRIM s \(line)") == ":\(count)\r\n", "\(line)")
+            expect(runner.run("XTRIM s \(line)"), equals: ":\(count)\r\n", "\(line)")
         }
     }
 
@@ -190,12 +192,12 @@ import Testing
         _ = runner.run("XGROUP CREATE s g 0")
         _ = runner.run("XREADGROUP GROUP g c COUNT 4000 STREAMS s >")
         for id in 1...4000 where id % 4 != 0 { _ = runner.run("XACK s g \(id)") }
-        #expect(runner.run("XTRIM s MAXLEN 3000 ACKED") == ":2000\r\n")
-        #expect(runner.run("XTRIM s MAXLEN 0 ACKED") == ":1000\r\n")
-        #expect(runner.run("XTRIM s MAXLEN 0 ACKED") == ":0\r\n")
-        #expect(runner.run("XTRIM s MINID 4001 DELREF") == ":1000\r\n")
-        #expect(runner.run("XPENDING s g") == "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n")
-        #expect(runner.run("XLEN s") == ":1000\r\n")
+        expect(runner.run("XTRIM s MAXLEN 3000 ACKED"), equals: ":2000\r\n")
+        expect(runner.run("XTRIM s MAXLEN 0 ACKED"), equals: ":1000\r\n")
+        expect(runner.run("XTRIM s MAXLEN 0 ACKED"), equals: ":0\r\n")
+        expect(runner.run("XTRIM s MINID 4001 DELREF"), equals: ":1000\r\n")
+        expect(runner.run("XPENDING s g"), equals: "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n")
+        expect(runner.run("XLEN s"), equals: ":1000\r\n")
     }
 
     @Test(
@@ -208,7 +210,8 @@ import Testing
         _ = runner.run("XDEL s 5-5")
         let refusal =
             "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n"
-        #expect(runner.run("XSETID s 5-4") == (level < 15 ? "+OK\r\n" : refusal))
-        #expect(runner.run("XADD s 5-* a 1") == (level < 15 ? "$3\r\n5-5\r\n" : "$3\r\n5-6\r\n"))
+        expect(runner.run("XSETID s 5-4"), equals: (level < 15 ? "+OK\r\n" : refusal))
+        expect(
+            runner.run("XADD s 5-* a 1"), equals: (level < 15 ? "$3\r\n5-5\r\n" : "$3\r\n5-6\r\n"))
     }
 }

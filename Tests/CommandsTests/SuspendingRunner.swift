@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -42,11 +43,11 @@ struct SuspendingRunner: ~Copyable {
         wasSuspended = context.report.isSuspended
         guard wasSuspended else { return first }
         let after = checksState ? keyspace.stateHash() : nil
-        #expect(after == before, "\(line)")
+        expect(after, equals: before, "\(line)")
         let untouched = Outcome(
             reply: Array("-ERR the command was suspended\r\n".utf8), commonWork: 0,
             madeByteCount: 0, lastToken: token)
-        #expect(first == untouched, "\(line)")
+        expect(first, equals: untouched, "\(line)")
         context.report.isSuspended = false
         return attempt(request, inlineWork: .max)
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Commands
@@ -24,20 +25,20 @@ import Testing
     func printed(text: String) throws {
         let line = try SyntaxLine(parsing: text)
         let words = line.names.map { $0.uppercased() } + line.arguments.map(\.syntax)
-        #expect(words.joined(separator: " ") == text)
+        expect(words.joined(separator: " "), equals: text)
     }
 
     @Test("marks say what the printed line leaves out") func marks() throws {
         let line = try SyntaxLine(
             parsing: "CLIENT X [mode: A | B yes/no:double]@7.4.0 at:port:integer <data: key v> ...")
-        #expect(line.names == ["client", "x"])
-        #expect(line.arguments.map(\.name) == ["mode", "at:port", "data"])
-        #expect(line.arguments.map(\.kind) == [.oneOf, .integer, .block])
-        #expect(line.arguments.map(\.since) == ["7.4.0", nil, nil])
-        #expect(line.arguments.map(\.flags) == [.optional, [], .multiple])
-        #expect(line.arguments[0].arguments.map(\.name) == ["a", "yes/no"])
-        #expect(line.arguments[0].arguments.map(\.token) == ["A", "B"])
-        #expect(line.arguments[0].arguments.map(\.kind) == [.pureToken, .double])
+        expect(line.names, equals: ["client", "x"])
+        expect(line.arguments.map(\.name), equals: ["mode", "at:port", "data"])
+        expect(line.arguments.map(\.kind), equals: [.oneOf, .integer, .block])
+        expect(line.arguments.map(\.since), equals: ["7.4.0", nil, nil])
+        expect(line.arguments.map(\.flags), equals: [.optional, [], .multiple])
+        expect(line.arguments[0].arguments.map(\.name), equals: ["a", "yes/no"])
+        expect(line.arguments[0].arguments.map(\.token), equals: ["A", "B"])
+        expect(line.arguments[0].arguments.map(\.kind), equals: [.pureToken, .double])
     }
 
     @Test(
@@ -57,18 +58,18 @@ import Testing
         ])
     func places(text: String, arity: Int, first: Int, last: Int, step: Int) throws {
         let line = try SyntaxLine(parsing: text)
-        #expect(line.arity == arity)
-        #expect([line.keys.first, line.keys.last, line.keys.step] == [first, last, step])
-        #expect(line.keys.countIndex == (text.contains("numkeys") ? 1 : 0))
+        expect(line.arity, equals: arity)
+        expect([line.keys.first, line.keys.last, line.keys.step], equals: [first, last, step])
+        expect(line.keys.countIndex, equals: (text.contains("numkeys") ? 1 : 0))
         let tokens = ["STREAMS", "KEYS"].filter { text.contains("\($0) key") }
-        #expect(line.keys.token == tokens.first)
+        expect(line.keys.token, equals: tokens.first)
     }
 
     @Test("signs that are sent as they are have names") func signs() throws {
         let line = try SyntaxLine(parsing: "X [operator: = | ~] <* | id> [$]")
-        #expect(line.arguments.map(\.name) == ["operator", "auto_id_id", "new_id"])
-        #expect(line.arguments[0].arguments.map(\.name) == ["equal", "approximately"])
-        #expect(line.arguments[0].arguments.map(\.token) == ["=", "~"])
+        expect(line.arguments.map(\.name), equals: ["operator", "auto_id_id", "new_id"])
+        expect(line.arguments[0].arguments.map(\.name), equals: ["equal", "approximately"])
+        expect(line.arguments[0].arguments.map(\.token), equals: ["=", "~"])
     }
 
     @Test(
@@ -82,18 +83,18 @@ import Testing
         ])
     func mistakes(text: String, column: Int, reason: String) {
         let mistake = #expect(throws: SyntaxMistake.self) { try SyntaxLine(parsing: text) }
-        #expect(mistake?.column == column)
-        #expect(mistake?.reason.contains(reason) == true, "\(mistake?.reason ?? "")")
+        expect(mistake?.column, equals: column)
+        expect(mistake?.reason.contains(reason), equals: true, "\(mistake?.reason ?? "")")
     }
 
     @Test("a row with a wrong line stops the program and names the command and the column")
     func row() async throws {
-        let result = try #require(
+        let result = try require(
             await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
                 _ = SyntaxLineTests.command("NOSUCH key [")
             })
         let text = String(decoding: result.standardErrorContent, as: UTF8.self)
-        #expect(text.contains("command NOSUCH key [: column 13"))
+        expect(text.contains("command NOSUCH key [: column 13"))
     }
 
     @Test("a row must say what is done with its keys") func rowWithoutKeys() async {

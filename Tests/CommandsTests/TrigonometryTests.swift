@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Testing
 
@@ -19,12 +20,12 @@ import Testing
 
     @Test("results differ from the C library's in the last bit at most") func accuracy() {
         let wrong = Self.results().filter { abs($0.own - $0.library) > $0.library.ulp }
-        #expect(wrong.isEmpty)
+        expect(wrong.isEmpty)
     }
 
     @Test("results have the same bits on every machine and in every release") func bits() {
         var sum: UInt64 = 0
         for result in Self.results() { sum = sum &* 31 &+ result.own.bitPattern }
-        #expect(sum == 17_336_624_011_161_787_342)
+        expect(sum, equals: 17_336_624_011_161_787_342)
     }
 }

@@ -1,4 +1,5 @@
 @testable import Commands
+import Expectations
 import Keyspace
 import Primitives
 import RESP
@@ -36,10 +37,10 @@ import Testing
     {
         let value = "$1\r\nk\r\n"
         let null = "$-1\r\n"
-        #expect(try get(now: 900, present: 999) == (value, false))
-        #expect(try get(now: 900, present: 1000) == (value, true))
-        #expect(try get(now: 999, present: 5000) == (value, true))
-        #expect(try get(now: 1000, present: 5000) == (null, false))
+        expect(try get(now: 900, present: 999) == (value, false))
+        expect(try get(now: 900, present: 1000) == (value, true))
+        expect(try get(now: 999, present: 5000) == (value, true))
+        expect(try get(now: 1000, present: 5000) == (null, false))
     }
 
     @Test(
@@ -65,14 +66,14 @@ import Testing
             try body(keyspace, request, &context, &reply)
             return context.report.sawUncertainDeadline
         }
-        #expect(try !isUncertain(now: 900, present: 999))
-        #expect(try isUncertain(now: 900, present: 1000))
+        expect(try !isUncertain(now: 900, present: 999))
+        expect(try isUncertain(now: 900, present: 1000))
         // An entry's stamp is certain.
-        #expect(try !isUncertain(now: 1000, present: 1000))
+        expect(try !isUncertain(now: 1000, present: 1000))
     }
 
     @Test("the planted bug judges by the present and is sure of it") func fault() throws {
-        #expect(
+        expect(
             try get(now: 900, present: 1000, fault: .expiryByPresentClock) == ("$-1\r\n", false))
     }
 
@@ -145,11 +146,12 @@ import Testing
             case .read(let body): try body(keyspace, request, &context, &reply)
             case .write(_, let peek?, _, _):
                 let isFinal = try peek(keyspace, request, &context, &reply)
-                #expect(isFinal)
+                expect(isFinal)
             default: Issue.record("\(line) is neither")
             }
-            #expect(
-                context.report.sawUncertainDeadline == uncertain.contains(present), "\(present)")
+            expect(
+                context.report.sawUncertainDeadline, equals: uncertain.contains(present),
+                "\(present)")
         }
     }
 
@@ -157,9 +159,9 @@ import Testing
         let keyspace = hashes()
         let place = keyspace.locate([UInt8]("h".utf8).span, now: 1000)
         let count = keyspace.fieldCount(at: place)
-        #expect(count == 2)
+        expect(count, equals: 2)
         var context = ExecutionContext(now: 1000, present: 1999)
         _ = try context.locateFields([UInt8]("h".utf8).span, in: keyspace)
-        #expect(!context.report.sawUncertainDeadline)
+        expect(!context.report.sawUncertainDeadline)
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Foundation
 import Primitives
 import RESP
@@ -25,7 +26,7 @@ import Testing
             $0.writeBody != nil && !$0.flags.contains(.noScript) && $0.name != "once"
         }
         let untested = Set(writes.map(\.fullName)).subtracting(reverted).sorted()
-        #expect(untested == [], "add shapes to UndoWorkload")
+        expect(untested, equals: [], "add shapes to UndoWorkload")
     }
 
     /// In a process of its own, because other tests allocate too.
@@ -59,7 +60,7 @@ import Testing
                 allocated.append(try residentByteCount())
             }
             // One leaked value per round would add 10 MB.
-            #expect(allocated[109] - allocated[9] < 4 << 20)
+            expect(allocated[109] - allocated[9], below: 4 << 20)
         }
     }
 
@@ -79,10 +80,10 @@ import Testing
         for budget in [0, written] { try replica.stepSnapshot(byteBudget: budget, removal) }
         replica.keyspace.beginUndo()
         try replica.run(removal.split(separator: " ").map(String.init))
-        #expect(replica.state != before)
+        expect(replica.state, differsFrom: before)
         replica.keyspace.rollBack()
         for _ in 0..<2 { try replica.stepSnapshot(byteBudget: .max, removal) }
-        #expect(replica.state == before)
+        expect(replica.state, equals: before)
     }
 
     @Test(
@@ -105,7 +106,7 @@ import Testing
         }
         let charged = replica.keyspace.undoByteCount
         replica.keyspace.commitUndo()
-        #expect(charged > 50 * byteCount)
+        expect(charged, above: 50 * byteCount)
     }
 
     @Test("removing a range is cheap, and moving an element is charged each time")
@@ -117,12 +118,12 @@ import Testing
         replica.keyspace.beginUndo()
         try replica.run(["LTRIM", "l", "1000", "1001"])
         let trimmed = replica.keyspace.undoByteCount
-        #expect(trimmed < 3000 * 32)
+        expect(trimmed, below: 3000 * 32)
         for _ in 0..<500 { try replica.run(["RPOPLPUSH", "l", "l"]) }
         let moved = replica.keyspace.undoByteCount - trimmed
-        #expect(moved > 500 * 900)
+        expect(moved, above: 500 * 900)
         replica.keyspace.rollBack()
-        #expect(replica.state == before)
+        expect(replica.state, equals: before)
     }
 }
 
@@ -169,17 +170,17 @@ private struct Trial {
         var (trace, charged) = ("\(name), commits: \(commits)", 0)
         for replica in [compact, spread] { replica.keyspace.beginUndo() }
         let initial = compact.keyspace.undoByteCount
-        try #require(initial == 0)
+        try require(initial == 0)
         for _ in 0...generator.below(12) {
             let words = workload.next(now: plain.context.now)
             trace += "\n" + words.map { $0.prefix(20) }.joined(separator: " ")
             let (command, reply) = try compact.run(words)
-            try #require(try spread.run(words).reply == reply, "\(trace)")
-            if commits { try #require(try plain.run(words).reply == reply, "\(trace)") }
+            try require(try spread.run(words).reply == reply, "\(trace)")
+            if commits { try require(try plain.run(words).reply == reply, "\(trace)") }
             workload.learn(String(decoding: reply, as: UTF8.self), to: words[0])
             let byteCount = compact.keyspace.undoByteCount
             let other = spread.keyspace.undoByteCount
-            try #require(byteCount >= charged && byteCount == other, "\(trace)")
+            try require(byteCount >= charged && byteCount == other, "\(trace)")
             if !commits, byteCount > charged { reverted.insert(command) }
             charged = byteCount
         }
@@ -187,7 +188,7 @@ private struct Trial {
         for replica in [compact, spread] {
             if commits { replica.keyspace.commitUndo() } else { replica.keyspace.rollBack() }
             replica.context.shard = plain.context.shard
-            try #require(replica.state == expected, "\(trace)")
+            try require(replica.state == expected, "\(trace)")
         }
     }
 }
@@ -248,7 +249,7 @@ private final class Replica {
             var decoder = SnapshotDecoder(hashSecret: 3, isWhole: true)
             try decoder.decode(records, in: 0..<records.count)
             let hash = decoder.keyspace.stateHash()
-            try #require(hash == hashAtSnapshot, "\(name)")
+            try require(hash == hashAtSnapshot, "\(name)")
         }
         hashAtSnapshot = keyspace.stateHash()
         keyspace.beginSnapshot()
@@ -292,6 +293,6 @@ extension Command {
 private func residentByteCount() throws -> Int {
     let numbers = try String(contentsOfFile: "/proc/self/statm", encoding: .utf8).split(
         separator: " ")
-    let pageCount = try #require(Int(numbers[1]))
+    let pageCount = try require(Int(numbers[1]))
     return pageCount * Int(getpagesize())
 }

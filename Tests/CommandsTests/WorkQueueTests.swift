@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -16,36 +17,36 @@ import Testing
     @Test("an entry comes back after the time for it, then after 1, 2, 4 … waits, and is given up")
     func comesBack() {
         var runner = CommandRunner()
-        #expect(
-            runner.run("STREAM.SET s GROUP g ACKWAIT 100 BACKOFF 1000 3000 MAXDELIVER 4")
-                == "+OK\r\n")
+        expect(
+            runner.run("STREAM.SET s GROUP g ACKWAIT 100 BACKOFF 1000 3000 MAXDELIVER 4"),
+            equals: "+OK\r\n")
         _ = runner.run("XADD s 1 n 1")
-        #expect(Self.take("c", &runner) == [1])
+        expect(Self.take("c", &runner), equals: [1])
         for wait: Int64 in [1000, 2000, 3000] {
             runner.pass(99)
-            #expect(runner.run("XPENDING s g - + 1").contains("$1\r\nc\r\n:99\r\n"))
+            expect(runner.run("XPENDING s g - + 1").contains("$1\r\nc\r\n:99\r\n"))
             runner.pass(1)
-            #expect(runner.run("XPENDING s g - + 1").contains("$0\r\n\r\n:-1\r\n"))
+            expect(runner.run("XPENDING s g - + 1").contains("$0\r\n\r\n:-1\r\n"))
             runner.pass(wait - 1)
-            #expect(Self.take("d", &runner) == [])
+            expect(Self.take("d", &runner), equals: [])
             runner.pass(1 + wait / 8)
-            #expect(Self.take("c", &runner) == [1])
+            expect(Self.take("c", &runner), equals: [1])
         }
         runner.pass(100)
-        #expect(runner.run("XPENDING s g - + 1") == "*0\r\n")
+        expect(runner.run("XPENDING s g - + 1"), equals: "*0\r\n")
         let dead = runner.run("XRANGE {s}:dead - +")
-        #expect(dead.contains("dead:count\r\n$1\r\n4\r\n"))
-        #expect(dead.contains("no acknowledgement in time"))
+        expect(dead.contains("dead:count\r\n$1\r\n4\r\n"))
+        expect(dead.contains("no acknowledgement in time"))
     }
 
     @Test("who removes a consumer gives its entries to others") func removedConsumer() {
         var runner = CommandRunner()
         _ = runner.run("STREAM.SET s GROUP g")
         for number in 1...250 { _ = runner.run("XADD s \(number) n \(number)") }
-        #expect(Self.take("c", &runner) == Array(1...250))
-        #expect(runner.run("XGROUP DELCONSUMER s g c") == ":250\r\n")
+        expect(Self.take("c", &runner), equals: Array(1...250))
+        expect(runner.run("XGROUP DELCONSUMER s g c"), equals: ":250\r\n")
         runner.pass(0)
-        #expect(Self.take("d", &runner) == Array(1...250))
+        expect(Self.take("d", &runner), equals: Array(1...250))
     }
 
     @Test("who finds thousands of entries that must wait gets the one behind them") func manyBusy()
@@ -54,12 +55,12 @@ import Testing
         _ = runner.run("STREAM.SET s GROUP g PERKEY user 1")
         for number in 1...3500 { _ = runner.run("XADD s \(number) user ann n \(number)") }
         _ = runner.run("XADD s 3501 user bob n 3501")
-        #expect(Self.take("c", &runner) == [1])
-        #expect(Self.take("d", &runner) == [])
+        expect(Self.take("c", &runner), equals: [1])
+        expect(Self.take("d", &runner), equals: [])
         runner.pass(0)
-        #expect(Self.take("d", &runner) == [3501])
-        #expect(runner.run("XACK s g 1") == ":1\r\n")
-        #expect(Self.take("d", &runner) == [2])
+        expect(Self.take("d", &runner), equals: [3501])
+        expect(runner.run("XACK s g 1"), equals: ":1\r\n")
+        expect(Self.take("d", &runner), equals: [2])
     }
 
     @Test("another PERKEY holds for what is pending already") func changedKey() {
@@ -68,16 +69,16 @@ import Testing
         for number in 1...6 {
             _ = runner.run("XADD s \(number) user u\(number / 4) shop x\(number % 2) n \(number)")
         }
-        #expect(Self.take("c", &runner) == [1, 4])
+        expect(Self.take("c", &runner), equals: [1, 4])
         // The fourth has a value of its own; the others wait for the first.
         _ = runner.run("STREAM.SET s GROUP g PERKEY shop 1")
         runner.pass(0)
-        #expect(Self.take("c", &runner) == [])
+        expect(Self.take("c", &runner), equals: [])
         _ = runner.run("XACK s g 4")
-        #expect(Self.take("c", &runner) == [2])
+        expect(Self.take("c", &runner), equals: [2])
         _ = runner.run("STREAM.SET s GROUP g PERKEY shop 0")
         runner.pass(0)
-        #expect(Self.take("c", &runner).sorted() == [3, 5, 6])
+        expect(Self.take("c", &runner).sorted(), equals: [3, 5, 6])
     }
 
     @Test("an entry that can't become a dead letter is kept") func noDeadLetters() {
@@ -85,25 +86,25 @@ import Testing
         _ = runner.run("STREAM.SET s GROUP g BACKOFF 1 1000")
         _ = runner.run("SET {s}:dead 1")
         _ = runner.run("XADD s 1 n 1")
-        #expect(Self.take("c", &runner) == [1])
-        #expect(runner.run("XNACK s g FATAL IDS 1 1") == ":1\r\n")
+        expect(Self.take("c", &runner), equals: [1])
+        expect(runner.run("XNACK s g FATAL IDS 1 1"), equals: ":1\r\n")
         runner.pass(999)
-        #expect(Self.take("c", &runner) == [])
+        expect(Self.take("c", &runner), equals: [])
         runner.pass(1)
-        #expect(Self.take("c", &runner) == [1])
+        expect(Self.take("c", &runner), equals: [1])
     }
 
     @Test("of an unlimited rate nothing is lost when it is limited") func rate() {
         var runner = CommandRunner()
         _ = runner.run("STREAM.SET s GROUP g RATE 3 6400")
         for number in 1...10 { _ = runner.run("XADD s \(number) n \(number)") }
-        #expect(Self.take("c", &runner) == [1, 2, 3])
+        expect(Self.take("c", &runner), equals: [1, 2, 3])
         runner.pass(6399)
-        #expect(Self.take("c", &runner) == [])
+        expect(Self.take("c", &runner), equals: [])
         runner.pass(101)
-        #expect(Self.take("c", &runner) == [4, 5, 6])
+        expect(Self.take("c", &runner), equals: [4, 5, 6])
         _ = runner.run("STREAM.SET s GROUP g RATE 0 0")
-        #expect(Self.take("c", &runner) == [7, 8, 9, 10])
+        expect(Self.take("c", &runner), equals: [7, 8, 9, 10])
     }
 
     @Test("entries go once no group needs them") func unneeded() {
@@ -113,18 +114,18 @@ import Testing
         for number in 1...5 { _ = runner.run("XADD s \(number) n \(number)") }
         _ = Self.take("c", &runner)
         _ = runner.run("XACK s g 1 2 3")
-        #expect(runner.run("XLEN s") == ":5\r\n")
+        expect(runner.run("XLEN s"), equals: ":5\r\n")
         _ = runner.run("XREADGROUP GROUP slow c COUNT 1 NOACK STREAMS s >")
         runner.pass(0)
-        #expect(runner.run("XLEN s") == ":4\r\n")
+        expect(runner.run("XLEN s"), equals: ":4\r\n")
         _ = runner.run("XGROUP DESTROY s slow")
         // Whoever changes its mind in time keeps them.
         _ = runner.run("STREAM.SET s KEEP ALL")
         runner.pass(0)
-        #expect(runner.run("XLEN s") == ":4\r\n")
+        expect(runner.run("XLEN s"), equals: ":4\r\n")
         _ = runner.run("STREAM.SET s KEEP UNACKED")
         runner.pass(0)
-        #expect(runner.run("XLEN s") == ":2\r\n")
+        expect(runner.run("XLEN s"), equals: ":2\r\n")
     }
 
     @Test("old entries go") func old() {
@@ -134,11 +135,11 @@ import Testing
         runner.pass(3000)
         _ = runner.run("XADD s * n 2")
         runner.pass(3399)
-        #expect(runner.run("XLEN s") == ":2\r\n")
+        expect(runner.run("XLEN s"), equals: ":2\r\n")
         runner.pass(101)
-        #expect(runner.run("XLEN s") == ":1\r\n")
+        expect(runner.run("XLEN s"), equals: ":1\r\n")
         runner.pass(3000)
-        #expect(runner.run("XLEN s") == ":0\r\n")
+        expect(runner.run("XLEN s"), equals: ":0\r\n")
     }
 
     // MARK: What clients may try
@@ -148,11 +149,11 @@ import Testing
         _ = runner.run("XADD s 1 n 1")
         _ = runner.run("XGROUP CREATE s plain 0 ENTRIESREAD 1")
         _ = runner.run("STREAM.SET s GROUP g")
-        #expect(runner.run("XSETID s 1 ENTRIESADDED 9223372036854775807") == "+OK\r\n")
+        expect(runner.run("XSETID s 1 ENTRIESADDED 9223372036854775807"), equals: "+OK\r\n")
         _ = runner.run("XADD s 2 n 2")
-        #expect(Self.take("c", &runner) == [1, 2])
+        expect(Self.take("c", &runner), equals: [1, 2])
         _ = runner.run("XREADGROUP GROUP plain c STREAMS s >")
-        #expect(runner.run("XINFO GROUPS s").hasPrefix("*2"))
+        expect(runner.run("XINFO GROUPS s").hasPrefix("*2"))
     }
 
     @Test("what is put back doesn't take the place of a scheduled entry") func noRoom() {
@@ -162,29 +163,29 @@ import Testing
         _ = runner.run("XADD {s}:dead * n 1 dead:id 1-0 dead:group g dead:count 1 dead:reason x")
         _ = runner.run("XADD s AT \(time + 1) * n 2")
         _ = runner.run("XADD s \(time)-18446744073709551615 n 3")
-        #expect(runner.run("STREAM.REDRIVE s") == ":0\r\n")
+        expect(runner.run("STREAM.REDRIVE s"), equals: ":0\r\n")
         runner.pass(51)
-        #expect(runner.run("STREAM.REDRIVE s") == ":1\r\n")
-        #expect(Self.take("c", &runner) == [3, 2, 1])
+        expect(runner.run("STREAM.REDRIVE s"), equals: ":1\r\n")
+        expect(Self.take("c", &runner), equals: [3, 2, 1])
     }
 
     @Test("a group that had entries given back becomes a queue that gives them out") func given() {
         var runner = CommandRunner()
         _ = runner.run("XADD s 1 n 1")
         _ = runner.run("XGROUP CREATE s g 0")
-        #expect(Self.take("c", &runner) == [1])
+        expect(Self.take("c", &runner), equals: [1])
         _ = runner.run("XNACK s g FAIL IDS 1 1")
         _ = runner.run("STREAM.SET s GROUP g ACKWAIT 9007199254740992")
         runner.pass(0)
-        #expect(Self.take("c", &runner) == [1])
+        expect(Self.take("c", &runner), equals: [1])
     }
 
     @Test("a group without a name has no dead letters") func noName() {
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s \"\" 0 MKSTREAM")
         _ = runner.run("XADD {s}:dead 1 n 1")
-        #expect(runner.run("STREAM.REDRIVE s") == ":0\r\n")
-        #expect(runner.run("XLEN {s}:dead") == ":1\r\n")
+        expect(runner.run("STREAM.REDRIVE s"), equals: ":0\r\n")
+        expect(runner.run("XLEN {s}:dead"), equals: ":1\r\n")
     }
 
     @Test("what a removed consumer had before the group was a queue doesn't come back")
@@ -192,22 +193,22 @@ import Testing
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s g 0 MKSTREAM")
         for number in 1...250 { _ = runner.run("XADD s \(number) n \(number)") }
-        #expect(Self.take("c", &runner).count == 250)
+        expect(Self.take("c", &runner).count, equals: 250)
         _ = runner.run("XGROUP DELCONSUMER s g c")
         _ = runner.run("STREAM.SET s GROUP g")
-        #expect(Self.take("c", &runner) == [])
+        expect(Self.take("c", &runner), equals: [])
         _ = runner.run("XGROUP SETID s g 0")
-        #expect(Self.take("c", &runner) == Array(1...250))
+        expect(Self.take("c", &runner), equals: Array(1...250))
     }
 
     @Test("entries that wait for others are needed") func needed() {
         var runner = CommandRunner()
         _ = runner.run("STREAM.SET s GROUP g PERKEY user 1")
         for number in 1...2 { _ = runner.run("XADD s \(number) user a n \(number)") }
-        #expect(Self.take("c", &runner) == [1])
+        expect(Self.take("c", &runner), equals: [1])
         _ = runner.run("XACK s g 1")
-        #expect(runner.run("XTRIM s MAXLEN 0 ACKED") == ":1\r\n")
-        #expect(Self.take("c", &runner) == [2])
+        expect(runner.run("XTRIM s MAXLEN 0 ACKED"), equals: ":1\r\n")
+        expect(Self.take("c", &runner), equals: [2])
     }
 
     @Test("dead letters of a group that is gone don't keep others from being put back")
@@ -228,8 +229,8 @@ import Testing
         for _ in 0..<10 {
             count += Int(runner.run("STREAM.REDRIVE s").dropFirst().dropLast()) ?? 0
         }
-        #expect(count == 100)
-        #expect(runner.run("XLEN {s}:dead") == ":100\r\n")
+        expect(count, equals: 100)
+        expect(runner.run("XLEN {s}:dead"), equals: ":100\r\n")
     }
 
     // MARK: Random use
@@ -278,29 +279,30 @@ import Testing
                 let taken = Self.numbers(reply)
                 emptyCount += taken.isEmpty && addedCount == 300 ? 1 : 0
                 for number in taken {
-                    #expect(model.held[number] == nil, "\(number) is given to two at once")
-                    #expect(model.rest[number % 5]?.first == number, "\(number) comes too early")
+                    expectNil(model.held[number], "\(number) is given to two at once")
+                    expect(
+                        model.rest[number % 5]?.first, equals: number, "\(number) comes too early")
                     model.held[number] = runner.now
                 }
-                #expect(model.held.count <= 3)
+                expect(model.held.count, atMost: 3)
             case 5..<7:
                 guard let number = model.held.keys.min() else { continue }
-                #expect(runner.run("XACK s g \(number + 1)") == ":1\r\n")
+                expect(runner.run("XACK s g \(number + 1)"), equals: ":1\r\n")
                 model.end(number)
                 model.doneCount += 1
             default:
                 guard let number = model.held.keys.max() else { continue }
                 let mode = generator.below(2) == 0 ? "SILENT" : "FAIL"
-                #expect(runner.run("XNACK s g \(mode) IDS 1 \(number + 1)") == ":1\r\n")
+                expect(runner.run("XNACK s g \(mode) IDS 1 \(number + 1)"), equals: ":1\r\n")
                 model.held[number] = nil
             }
             if generator.below(40) == 0 {
                 // A copy has all that the stream has.
-                #expect(runner.run("COPY s t") == ":1\r\n")
-                #expect(runner.run("RENAME t s") == "+OK\r\n")
+                expect(runner.run("COPY s t"), equals: ":1\r\n")
+                expect(runner.run("RENAME t s"), equals: "+OK\r\n")
             }
         }
-        #expect(model.doneCount + deadCount == 300)
-        #expect(runner.run("XLEN s") == ":0\r\n")
+        expect(model.doneCount + deadCount, equals: 300)
+        expect(runner.run("XLEN s"), equals: ":0\r\n")
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -30,15 +31,15 @@ import Testing
     @Test("by leading in the leader's own term is ignored") func secondLeader() {
         var cluster = Self.led()
         cluster.receive(Self.message(Self.heartbeat, from: 3, to: 1))
-        #expect(cluster.takeLines().contains { $0.hasPrefix("1 ignores 3: ") })
-        #expect(cluster.group(1).role == .leader)
+        expect(cluster.takeLines().contains { $0.hasPrefix("1 ignores 3: ") })
+        expect(cluster.group(1).role, equals: .leader)
     }
 
     @Test("by leading beside the leader that is followed is ignored") func besideLeader() {
         var cluster = Self.led()
         cluster.receive(Self.message(Self.heartbeat, from: 3, to: 2))
-        #expect(cluster.takeLines().contains { $0.hasPrefix("2 ignores 3: ") })
-        #expect(cluster.group(2).leader == ScriptCluster.member(1))
+        expect(cluster.takeLines().contains { $0.hasPrefix("2 ignores 3: ") })
+        expect(cluster.group(2).leader, equals: ScriptCluster.member(1))
     }
 
     @Test("by acknowledging what was never sent is ignored") func tooMuchAcknowledged() {
@@ -46,8 +47,8 @@ import Testing
         let commit = cluster.group(1).commitIndex
         cluster.receive(
             Self.message(.appendAccepted(match: LogIndex(99), session: 0), from: 3, to: 1))
-        #expect(cluster.takeLines().contains { $0.hasPrefix("1 ignores 3: ") })
-        #expect(cluster.group(1).commitIndex == commit)
+        expect(cluster.takeLines().contains { $0.hasPrefix("1 ignores 3: ") })
+        expect(cluster.group(1).commitIndex, equals: commit)
     }
 
     @Test("by sending another version of an entry is ignored") func replacedEntry() {
@@ -64,8 +65,8 @@ import Testing
             previousIndex: last.previous, previousTerm: Term(1), commitIndex: .zero, clock: 0,
             session: 0, nonce: 0, entries: [other])
         cluster.receive(Self.message(.append(append), from: 1, to: 2))
-        #expect(cluster.takeLines().contains { $0.hasPrefix("2 ignores 1: ") })
-        #expect(cluster.group(2).entry(at: last)?.payload.array == Array("c".utf8))
+        expect(cluster.takeLines().contains { $0.hasPrefix("2 ignores 1: ") })
+        expect(cluster.group(2).entry(at: last)?.payload.array, equals: Array("c".utf8))
     }
 
     @Test(
@@ -76,15 +77,15 @@ import Testing
         cluster.settle()
         for text in ["a", "b"] { _ = cluster.propose(1, text) }
         cluster.run(100)
-        #expect(cluster.group(4).commitIndex == LogIndex(3))
+        expect(cluster.group(4).commitIndex, equals: LogIndex(3))
         // In `periodic` mode all voters can lose the last write.
         for number in 1...3 { cluster.restart(number, losingAfter: LogIndex(2)) }
         _ = cluster.takeLines()
         cluster.run(2_000)
         for _ in 0..<laterWrites { _ = cluster.leader.map { cluster.propose($0, "c") } }
         cluster.run(100)
-        #expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
-        #expect(cluster.group(4).commitIndex == LogIndex(3))
+        expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
+        expect(cluster.group(4).commitIndex, equals: LogIndex(3))
     }
 
     /// The voters have lost entries 3 to 6, which the learner has in its snapshot alone.
@@ -104,16 +105,16 @@ import Testing
     @Test("It learns that too when the entry is in its snapshot")
     func overruledInSnapshot() {
         var cluster = Self.learnerAhead()
-        #expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
+        expect(cluster.takeLines().contains { $0.hasPrefix("4 is overruled by ") })
     }
 
     @Test("It learns that from the leader's snapshot, and acknowledges nothing")
     func overruledBySnapshot() throws {
         var cluster = Self.learnerAhead()
         _ = cluster.takeLines()
-        let isTaken = cluster.restore(4, from: try #require(cluster.leader))
+        let isTaken = cluster.restore(4, from: try require(cluster.leader))
         let lines = cluster.takeLines()
-        #expect(!isTaken && lines.count == 1)
-        #expect(lines.contains { $0.hasPrefix("4 is overruled by ") })
+        expect(!isTaken && lines.count == 1)
+        expect(lines.contains { $0.hasPrefix("4 is overruled by ") })
     }
 }

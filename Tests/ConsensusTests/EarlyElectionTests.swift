@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -43,15 +44,15 @@ import Testing
     func afterLease(count: Int) {
         var cluster = Self.led(count: count)
         cluster.refuse(Array(2...count), by: 1)
-        #expect(Self.failOver(&cluster) == 110)
-        #expect(cluster.group(2).term == Term(2) && !Self.hasLease(cluster))
+        expect(Self.failOver(&cluster), equals: 110)
+        expect(cluster.group(2).term == Term(2) && !Self.hasLease(cluster))
     }
 
     @Test("the planted bug elects a leader during the lease") func planted() {
         var cluster = Self.led(fault: .promiseWaived)
         cluster.refuse([2, 3], by: 1)
         _ = Self.failOver(&cluster)
-        #expect(Self.hasLease(cluster))
+        expect(Self.hasLease(cluster))
     }
 
     @Test("only by a majority that was refused itself", arguments: [[], [2], [3]])
@@ -60,7 +61,7 @@ import Testing
         cluster.refuse(refused, by: 1)
         cluster.refuse([2], by: 3)
         cluster.refuse([3], by: 2)
-        #expect(300...600 ~= Self.failOver(&cluster))
+        expect(300...600 ~= Self.failOver(&cluster))
     }
 
     @Test("not if it is heard again") func heardAgain() {
@@ -68,14 +69,14 @@ import Testing
         cluster.refuse([2, 3], by: 1)
         cluster.run(50)
         cluster.run(250, cut: [1])
-        #expect(cluster.group(2).term == Term(1))
+        expect(cluster.group(2).term, equals: Term(1))
     }
 
     @Test("an older release's leader keeps the whole timeout") func olderLeader() {
         var cluster = Self.led()
         for number in [2, 3] { Self.heartbeat(to: number, promise: 0, &cluster) }
         cluster.refuse([2, 3], by: 1)
-        #expect(Self.failOver(&cluster) == 300)
+        expect(Self.failOver(&cluster), equals: 300)
     }
 
     @Test("a restarted voter waits for the whole timeout", arguments: [2, 3])
@@ -84,7 +85,7 @@ import Testing
         cluster.restart(number)
         Self.heartbeat(to: number, promise: 100, &cluster)
         cluster.refuse([2, 3], by: 1)
-        #expect(300...600 ~= Self.failOver(&cluster))
+        expect(300...600 ~= Self.failOver(&cluster))
     }
 
     @Test("unequal promises split no vote", arguments: [2, 3], [120, 130, 140, 200])
@@ -93,7 +94,7 @@ import Testing
         Self.heartbeat(to: number, promise: UInt16(promise), &cluster)
         Self.heartbeat(to: number, promise: 10, &cluster)
         cluster.refuse([2, 3], by: 1)
-        #expect(Self.failOver(&cluster) == promise)
+        expect(Self.failOver(&cluster), equals: promise)
     }
 
     @Test("the longest log wins without waiting for its turn", arguments: [2, 3])
@@ -102,16 +103,16 @@ import Testing
         _ = cluster.propose(1, "x")
         cluster.settle(cut: [5 - number])
         cluster.refuse([2, 3], by: 1)
-        #expect(Self.failOver(&cluster) == 110)
-        #expect(cluster.group(number).role == .leader)
+        expect(Self.failOver(&cluster), equals: 110)
+        expect(cluster.group(number).role, equals: .leader)
     }
 
     @Test("a replica with a full disk only votes", arguments: [2, 3]) func fullDisk(number: Int) {
         var cluster = Self.led()
         cluster.fill(number)
         cluster.refuse([2, 3], by: 1)
-        #expect(Self.failOver(&cluster) <= 130)
-        #expect(cluster.group(number).role == .follower)
+        expect(Self.failOver(&cluster), atMost: 130)
+        expect(cluster.group(number).role, equals: .follower)
     }
 
     @Test("short promises need no more heartbeats, and leave no gap in the lease") func idle() {
@@ -120,10 +121,10 @@ import Testing
         for _ in 0..<100 {
             cluster.tickAll(10)
             count += cluster.messages.count
-            #expect(Self.hasLease(cluster))
+            expect(Self.hasLease(cluster))
             cluster.settle()
         }
-        #expect(count == 2 * 20)
+        expect(count, equals: 2 * 20)
     }
 
     @Test("promises grow while renewals are slow, and shrink without uncovering a lease")
@@ -131,7 +132,7 @@ import Testing
         var cluster = Self.led()
         for round in 0..<30 {
             cluster.tickAll(200)
-            #expect(round < 2 || Self.hasLease(cluster))
+            expect(round < 2 || Self.hasLease(cluster))
             cluster.settle()
         }
         for _ in 0..<450 {
@@ -139,11 +140,11 @@ import Testing
             for message in cluster.messages {
                 let end = cluster.replicas[0].now.boot.advanced(
                     milliseconds: Int(message.promiseMilliseconds))
-                #expect(end > cluster.group(1).leaseEnd)
+                expect(end, above: cluster.group(1).leaseEnd)
             }
             cluster.settle()
         }
         cluster.refuse([2, 3], by: 1)
-        #expect(Self.failOver(&cluster) == 110)
+        expect(Self.failOver(&cluster), equals: 110)
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -23,11 +24,11 @@ import Testing
         arguments: [(Int.max, 94), (100, 90), (0, 45)])
     func length(promiseLimit: Int, expected: Int) {
         let cluster = Self.led { $0.promiseLimitMilliseconds = promiseLimit }
-        #expect(Self.leaseMilliseconds(cluster) == expected)
+        expect(Self.leaseMilliseconds(cluster), equals: expected)
     }
 
     @Test("the planted bug uses the leader's own setting") func planted() {
-        #expect(Self.leaseMilliseconds(Self.led { $0.fault = .leaseIgnoresPromises }) == 2700)
+        expect(Self.leaseMilliseconds(Self.led { $0.fault = .leaseIgnoresPromises }), equals: 2700)
     }
 
     @Test("voters that have promised nothing yet end it") func newVoters() {
@@ -35,15 +36,15 @@ import Testing
         cluster.campaign(1)
         cluster.run(200)
         cluster.run(100, cut: [4, 5])
-        #expect(cluster.read(1) == .now)
+        expect(cluster.read(1), equals: .now)
         let isBegun = cluster.configure(1, voters: [1, 4, 5], learners: [])
-        #expect(isBegun && !cluster.group(1).hasLease(now: cluster.replicas[0].now))
+        expect(isBegun && !cluster.group(1).hasLease(now: cluster.replicas[0].now))
     }
 
     @Test("a leader with slow heartbeats keeps followers whose timeout is shorter") func pace() {
         var cluster = Self.led { $0.heartbeatMilliseconds = 1000 }
         cluster.run(3000)
-        #expect(cluster.leader == 1 && cluster.group(2).term == Term(1))
+        expect(cluster.leader == 1 && cluster.group(2).term == Term(1))
     }
 
     @Test("a late response of a newer term releases no promise") func lateResponse() {
@@ -59,6 +60,6 @@ import Testing
                     to: ScriptCluster.member(2), term: Term(2), body: body))
         }
         cluster.persistAll()
-        #expect(cluster.replicas[1].disk.hardState == HardState(term: Term(2)))
+        expect(cluster.replicas[1].disk.hardState, equals: HardState(term: Term(2)))
     }
 }

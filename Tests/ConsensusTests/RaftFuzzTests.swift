@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Foundation
 import Primitives
 import Testing
@@ -13,27 +14,27 @@ struct RaftFuzzTests {
     func keepsPromises(seed: UInt64) {
         var cluster = FuzzCluster(FuzzPlan(seed: seed))
         let report = cluster.run()
-        #expect(report.violation == nil, "seed \(seed)")
+        expectNil(report.violation, "seed \(seed)")
         let isHealed = cluster.heal()
-        #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
+        expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
     }
 
     @Test("keep them in periodic mode with power cuts", arguments: 1...seedCount)
     func keepsPromisesAfterPowerCuts(seed: UInt64) {
         var cluster = FuzzCluster(FuzzPlan(seed: seed, isPeriodic: true))
         let report = cluster.run()
-        #expect(report.violation == nil, "seed \(seed)")
+        expectNil(report.violation, "seed \(seed)")
         let isHealed = cluster.heal()
-        #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
+        expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
     }
 
     @Test("keep them when live leaders refuse connections", arguments: 1...seedCount)
     func keepsPromisesAfterRefusals(seed: UInt64) {
         var cluster = FuzzCluster(FuzzPlan(seed: seed, hasRefusals: true))
         let report = cluster.run()
-        #expect(report.violation == nil, "seed \(seed)")
+        expectNil(report.violation, "seed \(seed)")
         let isHealed = cluster.heal()
-        #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
+        expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
     }
 
     @Test("keep them when leaders read entries back from disk") func readsBack() {
@@ -42,12 +43,12 @@ struct RaftFuzzTests {
             var cluster = FuzzCluster(
                 FuzzPlan(seed: seed, isPeriodic: seed % 2 == 0, readsBack: true))
             let report = cluster.run()
-            #expect(report.violation == nil, "seed \(seed)")
+            expectNil(report.violation, "seed \(seed)")
             let isHealed = cluster.heal()
-            #expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
+            expect(isHealed, "seed \(seed) does not heal: \(cluster.description)")
             readCount += report.readsBack
         }
-        #expect(readCount > seedCount)
+        expect(readCount > seedCount)
     }
 
     @Test("meet everything that they are meant to test")
@@ -68,17 +69,17 @@ struct RaftFuzzTests {
             sum.transfers += report.transfers
             sum.amnesiaEnds += report.amnesiaEnds
         }
-        #expect(sum.writes > 500)
-        #expect(sum.reads > sum.leaseReads)
-        #expect(sum.leaseReads > 100)
-        #expect(sum.elections > 50)
-        #expect(sum.crashes > 20)
-        #expect(sum.powerCuts > 5)
-        #expect(sum.snapshots > 5)
-        #expect(sum.truncations > 5)
-        #expect(sum.configurations > 10)
-        #expect(sum.transfers > 10)
-        #expect(sum.amnesiaEnds > 3)
+        expect(sum.writes, above: 500)
+        expect(sum.reads, above: sum.leaseReads)
+        expect(sum.leaseReads, above: 100)
+        expect(sum.elections, above: 50)
+        expect(sum.crashes, above: 20)
+        expect(sum.powerCuts, above: 5)
+        expect(sum.snapshots, above: 5)
+        expect(sum.truncations, above: 5)
+        expect(sum.configurations, above: 10)
+        expect(sum.transfers, above: 10)
+        expect(sum.amnesiaEnds, above: 3)
     }
 
     /// Four need a majority that loses what it had, two connections of a pair, unequal settings or sleep: the simulator has them.
@@ -101,7 +102,7 @@ struct RaftFuzzTests {
                 FuzzPlan(seed: seed, fault: fault, hasRefusals: fault == .promiseWaived))
             return cluster.run().violation != nil
         }
-        #expect(isFound, "\(fault)")
+        expect(isFound, "\(fault)")
     }
 
     @Test("find a restart that ignores the amnesia rule")
@@ -111,6 +112,6 @@ struct RaftFuzzTests {
                 FuzzPlan(seed: seed, isPeriodic: true, forgetsAmnesia: true))
             return cluster.run().violation != nil
         }
-        #expect(isFound)
+        expect(isFound)
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -70,14 +71,14 @@ struct RaftMessageTests {
     @Test("have the bytes that they always had", arguments: zip(bodies, golden))
     func goldenBytes(body: RaftMessage.Body, expected: String) {
         let text = Self.encoded(body).map { hexadecimal(UInt64($0), digitCount: 2) }.joined()
-        #expect(text == Self.header + expected)
+        expect(text, equals: Self.header + expected)
     }
 
     @Test("are read as they were written", arguments: bodies)
     func roundTrip(body: RaftMessage.Body) throws {
         var reader = ByteReader(Self.encoded(body))
-        #expect(try RaftMessage(reading: &reader) == Self.message(body))
-        #expect(reader.isAtEnd)
+        try expect(RaftMessage(reading: &reader), equals: Self.message(body))
+        expect(reader.isAtEnd)
     }
 
     @Test("are refused when they end early", arguments: bodies)

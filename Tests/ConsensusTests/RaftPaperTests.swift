@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -49,8 +50,8 @@ struct RaftPaperTests {
         cluster.tick(3, 300)
         cluster.tick(1, 650)
         cluster.receive(Self.request(from: 4, to: number, term: 9, lastIndex: 9, lastTerm: 1))
-        #expect(cluster.group(number).term == Term(9))
-        #expect(cluster.group(number).role == .follower)
+        expect(cluster.group(number).term, equals: Term(9))
+        expect(cluster.group(number).role, equals: .follower)
     }
 
     @Test("§5.1: a request with an older term is refused, with the present one")
@@ -59,7 +60,7 @@ struct RaftPaperTests {
         _ = cluster.takeLines()
         cluster.receive(Self.request(from: 3, to: 2, term: 0, lastIndex: 9, lastTerm: 0))
         let lines = cluster.takeLines()
-        #expect(lines == ["2->3 voteResponse refused term=1"])
+        expect(lines, equals: ["2->3 voteResponse refused term=1"])
     }
 
     // MARK: §5.2 Leader election
@@ -67,7 +68,7 @@ struct RaftPaperTests {
     @Test("§5.2: servers start as followers")
     func startsAsFollower() {
         let cluster = ScriptCluster(count: 3, isCold: true)
-        for number in 1...3 { #expect(cluster.group(number).role == .follower) }
+        for number in 1...3 { expect(cluster.group(number).role, equals: .follower) }
     }
 
     @Test("§5.2: a candidate needs a majority", arguments: [1, 2, 3, 5, 7])
@@ -77,7 +78,7 @@ struct RaftPaperTests {
             cluster.campaign(1)
             cluster.settle(cut: Array(1...count).filter { $0 > reachable })
             let isLeader = cluster.group(1).role == .leader
-            #expect(isLeader == (reachable > count / 2), "\(reachable) of \(count)")
+            expect(isLeader, equals: (reachable > count / 2), "\(reachable) of \(count)")
         }
     }
 
@@ -90,8 +91,9 @@ struct RaftPaperTests {
         cluster.receive(Self.request(from: 1, to: 2, term: 1, lastIndex: 0, lastTerm: 0))
         cluster.persist(2)
         let lines = cluster.takeLines()
-        #expect(
-            lines == [
+        expect(
+            lines,
+            equals: [
                 "2 persist term=1 vote=1", "2 sees leader none term=1",
                 "2->1 voteResponse granted term=1", "2->3 voteResponse refused term=1",
                 "2->1 voteResponse granted term=1",
@@ -108,7 +110,7 @@ struct RaftPaperTests {
         _ = cluster.takeLines()
         cluster.receive(Self.request(from: 3, to: 2, term: 1, lastIndex: 0, lastTerm: 0))
         let lines = cluster.takeLines()
-        #expect(lines == ["2->3 voteResponse refused term=1"])
+        expect(lines, equals: ["2->3 voteResponse refused term=1"])
     }
 
     @Test("§5.2: a candidate that hears the leader of its term follows it")
@@ -117,13 +119,13 @@ struct RaftPaperTests {
         cluster.campaign(3)
         cluster.settle(cut: [1])
         cluster.tick(1, 50)
-        #expect(cluster.group(3).role == .leader)
+        expect(cluster.group(3).role, equals: .leader)
         cluster.campaign(1)
-        #expect(cluster.group(1).role == .preCandidate)
+        expect(cluster.group(1).role, equals: .preCandidate)
         cluster.tick(3, 50)
         cluster.deliver(3, 1)
-        #expect(cluster.group(1).role == .follower)
-        #expect(cluster.group(1).leader == ScriptCluster.member(3))
+        expect(cluster.group(1).role, equals: .follower)
+        expect(cluster.group(1).leader, equals: ScriptCluster.member(3))
     }
 
     @Test("§5.2: election time-outs are drawn between one and two times the minimum")
@@ -145,9 +147,9 @@ struct RaftPaperTests {
             }
             waits.append(wait)
         }
-        #expect(waits.allSatisfy { (300...610).contains($0) })
-        #expect(waits.contains { $0 < 350 })
-        #expect(waits.contains { $0 > 550 })
+        expect(waits.allSatisfy { (300...610).contains($0) })
+        expect(waits.contains { $0 < 350 })
+        expect(waits.contains { $0 > 550 })
     }
 
     // MARK: §5.3 Log replication
@@ -158,7 +160,7 @@ struct RaftPaperTests {
             var cluster = Self.led(count)
             let index = cluster.propose(1, "x")
             cluster.settle(cut: Array(1...count).filter { $0 > reachable })
-            #expect((cluster.group(1).commitIndex == index) == (reachable > count / 2))
+            expect((cluster.group(1).commitIndex == index), equals: (reachable > count / 2))
         }
     }
 
@@ -179,16 +181,16 @@ struct RaftPaperTests {
         cluster.tickAll(300)
         cluster.campaign(1)
         cluster.settle(cut: [2])
-        #expect(cluster.group(1).role == .leader)
+        expect(cluster.group(1).role, equals: .leader)
         cluster.tick(1, 50)
         cluster.settle()
         cluster.tick(1, 50)
         cluster.settle()
         let group = cluster.group(2)
         for index in (1...UInt64(leader.count + 1)).map(LogIndex.init) {
-            #expect(group.term(at: index) == cluster.group(1).term(at: index))
+            expect(group.term(at: index), equals: cluster.group(1).term(at: index))
         }
-        #expect(group.lastIndex == cluster.group(1).lastIndex)
+        expect(group.lastIndex, equals: cluster.group(1).lastIndex)
     }
 
     @Test("§5.3: a leader never overwrites its own entries")
@@ -197,7 +199,7 @@ struct RaftPaperTests {
         _ = cluster.propose(1, "a")
         let before = cluster.group(1).entry(at: LogIndex(2))
         cluster.settle()
-        #expect(cluster.group(1).entry(at: LogIndex(2)) == before)
+        expect(cluster.group(1).entry(at: LogIndex(2)), equals: before)
     }
 
     // MARK: §5.4 Safety
@@ -217,7 +219,7 @@ struct RaftPaperTests {
         cluster.persist(2)
         let word = isGranted ? "granted" : "refused"
         let lines = cluster.takeLines()
-        #expect(lines.contains("2->1 voteResponse \(word) term=4"))
+        expect(lines.contains("2->1 voteResponse \(word) term=4"))
     }
 
     /// Figure 8: a leader of term 4 has brought an entry of term 2 to a majority, and no entry of its
@@ -250,8 +252,8 @@ struct RaftPaperTests {
 
     @Test("§5.4.2: an older term's entry does not commit by counting (figure 8)")
     func olderTermDoesNotCommit() {
-        #expect(Self.figure8(nil) == .zero)
-        #expect(Self.figure8(.commitOlderTermByCounting) >= LogIndex(2))
+        expect(Self.figure8(nil), equals: .zero)
+        expect(Self.figure8(.commitOlderTermByCounting), atLeast: LogIndex(2))
     }
 
     // MARK: §5.5 Follower and candidate crashes
@@ -264,7 +266,7 @@ struct RaftPaperTests {
         cluster.settle()
         cluster.restart(3)
         cluster.run(200)
-        #expect(cluster.group(3).commitIndex == index)
+        expect(cluster.group(3).commitIndex, equals: index)
     }
 
     @Test("§5.5: a request that comes twice changes nothing")
@@ -273,8 +275,8 @@ struct RaftPaperTests {
         _ = cluster.propose(1, "x")
         cluster.duplicate(1, 2)
         cluster.settle()
-        #expect(cluster.group(2).lastIndex == LogIndex(2))
-        #expect(cluster.group(1).commitIndex == LogIndex(2))
+        expect(cluster.group(2).lastIndex, equals: LogIndex(2))
+        expect(cluster.group(1).commitIndex, equals: LogIndex(2))
     }
 
     // MARK: §5.6 Timing and availability
@@ -283,11 +285,11 @@ struct RaftPaperTests {
     func elects(count: Int) throws {
         var cluster = ScriptCluster(count: count)
         cluster.run(3000)
-        let first = try #require(cluster.leader)
+        let first = try require(cluster.leader)
         cluster.crash(first)
         cluster.run(3000)
-        let second = try #require(cluster.leader)
-        #expect(second != first)
+        let second = try require(cluster.leader)
+        expect(second, differsFrom: first)
     }
 
     // MARK: §6 Cluster membership changes
@@ -296,9 +298,9 @@ struct RaftPaperTests {
     func configurationInForce() {
         var cluster = Self.led(4)
         let isBegun = cluster.configure(1, voters: [1, 2, 3], learners: [4])
-        #expect(isBegun)
-        #expect(cluster.group(1).commitIndex < cluster.group(1).lastIndex)
-        #expect(cluster.group(1).configuration.learners == [ScriptCluster.member(4)])
+        expect(isBegun)
+        expect(cluster.group(1).commitIndex, below: cluster.group(1).lastIndex)
+        expect(cluster.group(1).configuration.learners, equals: [ScriptCluster.member(4)])
     }
 
     @Test("§6: a joint configuration decides by both majorities")
@@ -308,12 +310,12 @@ struct RaftPaperTests {
             cluster.campaign(1)
             cluster.settle()
             let isBegun = cluster.configure(1, voters: [1, 4, 5], learners: [])
-            #expect(isBegun)
+            expect(isBegun)
             let joint = cluster.group(1).lastIndex
             cluster.settle(cut: Array(1...5).filter { !reachable.contains($0) })
             cluster.run(100, cut: Array(1...5).filter { !reachable.contains($0) })
             let isCommitted = cluster.group(1).commitIndex >= joint
-            #expect(isCommitted == (reachable == [1, 2, 4]), "\(reachable)")
+            expect(isCommitted, equals: (reachable == [1, 2, 4]), "\(reachable)")
         }
     }
 
@@ -321,11 +323,11 @@ struct RaftPaperTests {
     func removedDoesNotDisturb() {
         var cluster = Self.led()
         let isBegun = cluster.configure(1, voters: [1, 2], learners: [])
-        #expect(isBegun)
+        expect(isBegun)
         cluster.settle()
         cluster.run(2000)
-        #expect(cluster.leader == 1)
-        #expect(cluster.group(1).term == Term(1))
+        expect(cluster.leader, equals: 1)
+        expect(cluster.group(1).term, equals: Term(1))
     }
 
     // MARK: §7 Log compaction
@@ -339,18 +341,19 @@ struct RaftPaperTests {
         cluster.tickAll(300)
         cluster.campaign(1)
         cluster.settle(cut: [3])
-        #expect(cluster.group(1).commitIndex == LogIndex(3))
+        expect(cluster.group(1).commitIndex, equals: LogIndex(3))
         _ = cluster.takeLines()
         let isTaken = cluster.restore(3, from: 1)
-        #expect(isTaken)
+        expect(isTaken)
         let lines = cluster.takeLines()
-        #expect(
-            lines == [
+        expect(
+            lines,
+            equals: [
                 "3 persist term=3 vote=none", "3 persist truncation after=2",
                 "3 persist snapshot 3@3", "3 sees leader none term=3",
             ])
-        #expect(cluster.group(3).lastIndex == LogIndex(3))
-        #expect(cluster.group(3).commitIndex == LogIndex(3))
+        expect(cluster.group(3).lastIndex, equals: LogIndex(3))
+        expect(cluster.group(3).commitIndex, equals: LogIndex(3))
     }
 
     @Test("§7: a snapshot of a newer term may come before its leader's messages")
@@ -361,14 +364,14 @@ struct RaftPaperTests {
         cluster.tickAll(300)
         cluster.campaign(1)
         cluster.settle(cut: [3])
-        #expect(cluster.group(1).term == Term(3) && cluster.group(3).term < Term(3))
+        expect(cluster.group(1).term == Term(3) && cluster.group(3).term < Term(3))
         let isTaken = cluster.restore(3, from: 1)
-        #expect(isTaken)
+        expect(isTaken)
         cluster.persistAll()
         cluster.restart(3)
-        #expect(cluster.group(3).term == Term(3))
+        expect(cluster.group(3).term, equals: Term(3))
         cluster.run(1000)
-        #expect(cluster.group(3).commitIndex == cluster.group(1).commitIndex)
+        expect(cluster.group(3).commitIndex, equals: cluster.group(1).commitIndex)
     }
 
     @Test(
@@ -386,7 +389,7 @@ struct RaftPaperTests {
                     index: LogIndex(3), term: Term(3), configuration: configuration, stamp: 1),
                 initialConfiguration: configuration, entries: [], clock: nil, isAmnesiac: false),
             settings: RaftSettings(), seed: 1, bootID: 1, now: now)
-        #expect(group.term == Term(3) && group.commitIndex == LogIndex(3))
+        expect(group.term == Term(3) && group.commitIndex == LogIndex(3))
     }
 
     @Test("§7: a snapshot of a prefix keeps the entries after it")
@@ -396,11 +399,11 @@ struct RaftPaperTests {
         cluster.settle(cut: [2])
         cluster.restart(3)
         let isTaken = cluster.restore(3, from: 1)
-        #expect(isTaken)
+        expect(isTaken)
         _ = cluster.propose(1, "d")
         cluster.run(100)
-        #expect(cluster.group(3).lastIndex == LogIndex(5))
-        #expect(cluster.group(3).entry(at: LogIndex(5))?.payload.array == Array("d".utf8))
+        expect(cluster.group(3).lastIndex, equals: LogIndex(5))
+        expect(cluster.group(3).entry(at: LogIndex(5))?.payload.array, equals: Array("d".utf8))
     }
 
     // MARK: §8 Client interaction
@@ -418,13 +421,13 @@ struct RaftPaperTests {
             if cluster.group(2).role == .leader { break }
             cluster.deliver(3, 2)
         }
-        #expect(cluster.group(2).role == .leader)
+        expect(cluster.group(2).role, equals: .leader)
         let permission = cluster.read(2)
-        #expect(permission == .notReady)
+        expect(permission, equals: .notReady)
         cluster.settle()
         let laterPermission = cluster.read(2)
-        #expect(laterPermission != .notReady)
-        #expect(cluster.group(2).readFloor == LogIndex(2))
+        expect(laterPermission, differsFrom: .notReady)
+        expect(cluster.group(2).readFloor, equals: LogIndex(2))
     }
 
     @Test("§8: a leader that was replaced confirms no read")
@@ -441,11 +444,11 @@ struct RaftPaperTests {
         cluster.tick(3, 300)
         cluster.campaign(2)
         cluster.settle(cut: [1])
-        #expect(cluster.group(2).role == .leader)
+        expect(cluster.group(2).role, equals: .leader)
         _ = cluster.takeLines()
         cluster.run(200)
         let lines = cluster.takeLines()
-        #expect(lines.contains("1 reads dropped"))
-        #expect(!lines.contains { $0.hasPrefix("1 reads confirmed") })
+        expect(lines.contains("1 reads dropped"))
+        expect(!lines.contains { $0.hasPrefix("1 reads confirmed") })
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -31,17 +32,18 @@ import Testing
         cluster.restart(2, losingAfter: LogIndex(3))
         cluster.crash(3)
         cluster.run(3_000)
-        #expect(cluster.leader == nil, "they can't know what replica 3 had")
+        expectNil(cluster.leader, "they can't know what replica 3 had")
         for number in 1...2 { cluster.goOn(number, without: [3]) }
         cluster.run(3_000)
-        #expect(cluster.leader == 2)
+        expect(cluster.leader, equals: 2)
         let proposed = cluster.propose(2, "c")
-        let index = try #require(proposed)
+        let index = try require(proposed)
         cluster.run(200)
-        #expect(cluster.group(1).commitIndex >= index)
-        #expect(Self.log(cluster, 1).filter { ["a", "b", "c"].contains($0) } == ["a", "b", "c"])
-        #expect(cluster.group(1).configuration.voters.map(\.replica.rawValue) == [1, 2])
-        #expect(!cluster.group(1).isAmnesiac)
+        expect(cluster.group(1).commitIndex, atLeast: index)
+        expect(
+            Self.log(cluster, 1).filter { ["a", "b", "c"].contains($0) }, equals: ["a", "b", "c"])
+        expect(cluster.group(1).configuration.voters.map(\.replica.rawValue), equals: [1, 2])
+        expect(!cluster.group(1).isAmnesiac)
     }
 
     @Test("goes on with the only copy that is left") func onlyCopy() throws {
@@ -49,17 +51,17 @@ import Testing
         cluster.crash(1)
         cluster.crash(2)
         cluster.run(2_000)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
         cluster.goOn(3, without: [1, 2])
         cluster.run(2_000)
         let proposed = cluster.propose(3, "c")
-        let index = try #require(proposed)
+        let index = try require(proposed)
         cluster.run(100)
-        #expect(cluster.group(3).commitIndex == index)
+        expect(cluster.group(3).commitIndex, equals: index)
         // It is a group of one from here on, also after a restart.
         cluster.restart(3)
         cluster.run(1_000)
-        #expect(cluster.leader == 3)
+        expect(cluster.leader, equals: 3)
     }
 
     @Test("goes on with learners when no voter is left") func learners() throws {
@@ -69,11 +71,11 @@ import Testing
         cluster.run(2_000)
         for number in 3...4 { cluster.goOn(number, without: [1, 2]) }
         cluster.run(2_000)
-        let leader = try #require(cluster.leader)
+        let leader = try require(cluster.leader)
         let proposed = cluster.propose(leader, "c")
-        let index = try #require(proposed)
+        let index = try require(proposed)
         cluster.run(200)
-        #expect(cluster.group(3).commitIndex >= index && cluster.group(4).commitIndex >= index)
+        expect(cluster.group(3).commitIndex >= index && cluster.group(4).commitIndex >= index)
     }
 
     @Test("elects a promoted learner only with the surviving voters") func promotedLearner() {
@@ -85,12 +87,12 @@ import Testing
         cluster.run(2_000)
         cluster.goOn(4, without: [1, 2], isPromoted: true)
         cluster.run(2_000)
-        #expect(cluster.leader == nil)
+        expectNil(cluster.leader)
         cluster.restart(3)
         cluster.run(3_000)
-        #expect(cluster.leader == 4)
-        #expect(Self.log(cluster, 3).contains("c"))
-        #expect(cluster.group(3).configuration.voters.map(\.replica.rawValue) == [3, 4])
+        expect(cluster.leader, equals: 4)
+        expect(Self.log(cluster, 3).contains("c"))
+        expect(cluster.group(3).configuration.voters.map(\.replica.rawValue), equals: [3, 4])
     }
 
     @Test("waits for every copy that isn't given up") func waitsForAll() {
@@ -99,10 +101,10 @@ import Testing
         cluster.run(1_000)
         for number in 4...5 { cluster.goOn(number, without: [1, 2]) }
         cluster.run(3_000)
-        #expect(cluster.leader == nil, "replica 3 may have more")
+        expectNil(cluster.leader, "replica 3 may have more")
         cluster.restart(3)
         cluster.run(1_000)
-        #expect(cluster.leader != nil)
+        expect(cluster.leader != nil)
     }
 
     @Test("forgets what it was told when its leader was only silent for a moment")
@@ -110,14 +112,14 @@ import Testing
         var cluster = Self.led()
         // Past the time in which it would refuse its vote, and before it stands for election itself.
         cluster.tick(3, 310)
-        #expect(
+        expect(
             cluster.group(3).role == .follower && cluster.group(3).term == cluster.group(1).term)
         cluster.goOn(3, without: [1, 2])
         cluster.run(200)
         cluster.crash(1)
         cluster.crash(2)
         cluster.run(3_000)
-        #expect(cluster.leader == nil, "one of three must not lead alone")
+        expectNil(cluster.leader, "one of three must not lead alone")
     }
 
     @Test("isn't changed while it has a leader") func ledGroup() {
@@ -125,7 +127,7 @@ import Testing
         cluster.crash(3)
         for number in 1...2 { cluster.goOn(number, without: [3]) }
         cluster.run(2_000)
-        #expect(cluster.leader == 1)
-        #expect(cluster.group(1).configuration.voters.count == 3)
+        expect(cluster.leader, equals: 1)
+        expect(cluster.group(1).configuration.voters.count, equals: 3)
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Foundation
 import Primitives
 import Testing
@@ -25,14 +26,14 @@ struct ScriptTests {
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
             try actual.write(to: file, atomically: true, encoding: .utf8)
         } else {
-            #expect(actual == expected, "\(name)")
+            expect(actual, equals: expected, "\(name)")
         }
     }
 
     @Test("are all run")
     func allAreRun() throws {
         let found = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
-        #expect(found.sorted() == Self.names.map { "\($0).txt" }.sorted())
+        expect(found.sorted(), equals: Self.names.map { "\($0).txt" }.sorted())
     }
 
     /// The script with its answers replaced by what the commands answer now.

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -20,10 +21,10 @@ struct ShardClockTests {
     @Test("starts at the wall time of a new group's first leader")
     func startsAtWallTime() {
         var clock = Self.fresh()
-        #expect(clock.report(now: Self.moment(0)) == .unknown)
+        expect(clock.report(now: Self.moment(0)), equals: .unknown)
         clock.lead(from: [.unknown, .unknown], floor: 0, now: Self.moment(10))
-        #expect(clock.stamp(now: Self.moment(10)) == Self.wall + 10)
-        #expect(clock.stamp(now: Self.moment(1010)) == Self.wall + 1010)
+        expect(clock.stamp(now: Self.moment(10)), equals: Self.wall + 10)
+        expect(clock.stamp(now: Self.moment(1010)), equals: Self.wall + 1010)
     }
 
     @Test("comes to read what wall time reads, to the fraction of a millisecond")
@@ -38,7 +39,7 @@ struct ShardClockTests {
         for boot in stride(from: 10, through: 1000, by: 10) { clock.advance(now: moment(boot)) }
         var between = Self.moment(1000)
         between.boot = Instant(nanoseconds: between.boot.nanoseconds + 100_001)
-        #expect(clock.stamp(now: between) == Self.wall + 1001)
+        expect(clock.stamp(now: between), equals: Self.wall + 1001)
     }
 
     @Test(
@@ -52,12 +53,12 @@ struct ShardClockTests {
             let now = Self.moment(boot, wall: step)
             clock.advance(now: now)
             let stamp = clock.stamp(now: now)
-            #expect(stamp >= last)
+            expect(stamp, atLeast: last)
             last = stamp
         }
         let moved = last - Self.wall - 20_000
-        #expect(abs(moved) <= 100)
-        #expect(abs(step - moved) <= max(1, abs(step) - 98))
+        expect(abs(moved), atMost: 100)
+        expect(abs(step - moved), atMost: max(1, abs(step) - 98))
     }
 
     @Test("never goes back between samples of a wall time that jumps to and fro")
@@ -72,18 +73,18 @@ struct ShardClockTests {
             let now = Self.moment(boot, wall: Int64(random.below(1 << 30)) - 1 << 29)
             if random.chance(percent: 50) { clock.advance(now: now) }
             let stamp = clock.stamp(now: now)
-            #expect(stamp >= last)
+            expect(stamp, atLeast: last)
             last = stamp
         }
-        #expect(abs(last - Self.wall - Int64(boot)) <= Int64(boot) / 200 + 1)
+        expect(abs(last - Self.wall - Int64(boot)), atMost: Int64(boot) / 200 + 1)
     }
 
     @Test("runs on in a follower from the last stamp, and its vote says so")
     func runsOn() {
         var clock = Self.fresh()
         clock.observe(stamp: 5000, of: Term(1), now: Self.moment(100))
-        #expect(clock.report(now: Self.moment(350)) == .running(estimate: 5250))
-        #expect(clock.stamp(now: Self.moment(350)) == 5250)
+        expect(clock.report(now: Self.moment(350)), equals: .running(estimate: 5250))
+        expect(clock.stamp(now: Self.moment(350)), equals: 5250)
     }
 
     @Test("is a newer leader's in a follower, even if that one's is behind")
@@ -92,7 +93,7 @@ struct ShardClockTests {
         clock.observe(stamp: 5000, of: Term(1), now: Self.moment(100))
         clock.observe(stamp: 3000, of: Term(2), now: Self.moment(1000))
         clock.observe(stamp: 4000, of: Term(1), now: Self.moment(1100))
-        #expect(clock.report(now: Self.moment(1200)) == .running(estimate: 3200))
+        expect(clock.report(now: Self.moment(1200)), equals: .running(estimate: 3200))
     }
 
     @Test("does not jump ahead for a voter that has missed a leader whose clock is behind")
@@ -100,18 +101,18 @@ struct ShardClockTests {
         let now = Self.moment(3000)
         var voter = Self.fresh()
         voter.observe(stamp: 5000, of: Term(1), now: Self.moment(0))
-        #expect(voter.report(toLogOf: Term(1), now: now) == .running(estimate: 8000))
+        expect(voter.report(toLogOf: Term(1), now: now), equals: .running(estimate: 8000))
         let report = voter.report(toLogOf: Term(2), now: now)
         var candidate = Self.fresh()
         candidate.observe(stamp: 6500, of: Term(2), now: Self.moment(2000))
         candidate.lead(from: [candidate.report(now: now), report], floor: 6500, now: now)
-        #expect(candidate.stamp(now: now) == 7500)
+        expect(candidate.stamp(now: now), equals: 7500)
         // The voter still bounds what a wrong wall clock can add.
         var rebooted = Self.fresh(3000)
         rebooted.lead(
             from: [.rebooted(lastStamp: 6500, wallDifference: 3_600_000), report], floor: 6500,
             now: now)
-        #expect(rebooted.stamp(now: now) == 9500)
+        expect(rebooted.stamp(now: now), equals: 9500)
     }
 
     @Test("does not jump ahead in a new leader that rebooted before its leader's clock stood still")
@@ -124,7 +125,7 @@ struct ShardClockTests {
         clock.lead(
             from: [.running(estimate: 5110), clock.report(now: Self.moment(2150))], floor: 5010,
             now: Self.moment(2150))
-        #expect(clock.stamp(now: Self.moment(2150)) == 5110)
+        expect(clock.stamp(now: Self.moment(2150)), equals: 5110)
     }
 
     @Test("is in a rebooted quorum's leader no less than what passed since it booted")
@@ -134,7 +135,7 @@ struct ShardClockTests {
             recovered: persisted, lastStamp: 5000, bootID: 2, now: Self.moment(50))
         let now = Self.moment(2050, wall: -90_000)
         clock.lead(from: [clock.report(now: now), .unknown], floor: 5000, now: now)
-        #expect(clock.stamp(now: now) == 7000)
+        expect(clock.stamp(now: now), equals: 7000)
     }
 
     @Test("ignores a stamp that comes late")
@@ -142,7 +143,7 @@ struct ShardClockTests {
         var clock = Self.fresh()
         clock.observe(stamp: 5000, of: Term(1), now: Self.moment(100))
         clock.observe(stamp: 4000, of: Term(1), now: Self.moment(110))
-        #expect(clock.report(now: Self.moment(110)) == .running(estimate: 5010))
+        expect(clock.report(now: Self.moment(110)), equals: .running(estimate: 5010))
     }
 
     @Test("goes on in a new leader from the largest running estimate, whatever wall time says")
@@ -154,14 +155,14 @@ struct ShardClockTests {
                 .running(estimate: 5100), .running(estimate: 5300), .unknown,
                 .rebooted(lastStamp: 9000, wallDifference: 90_000),
             ], floor: 0, now: Self.moment(200))
-        #expect(clock.stamp(now: Self.moment(200)) == 5300)
+        expect(clock.stamp(now: Self.moment(200)), equals: 5300)
     }
 
     @Test("goes on from no less than the log's last stamp")
     func respectsLog() {
         var clock = Self.fresh()
         clock.lead(from: [.running(estimate: 5100)], floor: 6000, now: Self.moment(200))
-        #expect(clock.stamp(now: Self.moment(200)) == 6000)
+        expect(clock.stamp(now: Self.moment(200)), equals: 6000)
     }
 
     @Test("counts wall time only if the whole quorum has rebooted, and the least of it")
@@ -172,7 +173,7 @@ struct ShardClockTests {
                 .rebooted(lastStamp: 5000, wallDifference: 700),
                 .rebooted(lastStamp: 4900, wallDifference: 400),
             ], floor: 0, now: Self.moment(0))
-        #expect(clock.stamp(now: Self.moment(0)) == 5400)
+        expect(clock.stamp(now: Self.moment(0)), equals: 5400)
     }
 
     @Test("goes on after a restart in the same boot")
@@ -180,10 +181,10 @@ struct ShardClockTests {
         let persisted = PersistedClock(stamp: 5000, moment: Self.moment(100), bootID: 1)
         let clock = ShardClock(
             recovered: persisted, lastStamp: 4990, bootID: 1, now: Self.moment(600))
-        #expect(clock.report(now: Self.moment(700)) == .running(estimate: 5600))
+        expect(clock.report(now: Self.moment(700)), equals: .running(estimate: 5600))
         let ahead = ShardClock(
             recovered: persisted, lastStamp: 5900, bootID: 1, now: Self.moment(600))
-        #expect(ahead.report(now: Self.moment(700)) == .running(estimate: 6000))
+        expect(ahead.report(now: Self.moment(700)), equals: .running(estimate: 6000))
     }
 
     @Test("reports the wall time that passed over a reboot, never negative")
@@ -191,18 +192,18 @@ struct ShardClockTests {
         let persisted = PersistedClock(stamp: 5000, moment: Self.moment(100), bootID: 1)
         let clock = ShardClock(
             recovered: persisted, lastStamp: 0, bootID: 2, now: Self.moment(5, wall: 1000))
-        #expect(
-            clock.report(now: Self.moment(5, wall: 1000))
-                == .rebooted(lastStamp: 5000, wallDifference: 905))
-        #expect(
-            clock.report(now: Self.moment(5, wall: -1000))
-                == .rebooted(lastStamp: 5000, wallDifference: 0))
+        expect(
+            clock.report(now: Self.moment(5, wall: 1000)),
+            equals: .rebooted(lastStamp: 5000, wallDifference: 905))
+        expect(
+            clock.report(now: Self.moment(5, wall: -1000)),
+            equals: .rebooted(lastStamp: 5000, wallDifference: 0))
         // The log's last stamp is later than the clock's record: so much less has passed.
         let later = ShardClock(
             recovered: persisted, lastStamp: 5300, bootID: 2, now: Self.moment(5, wall: 1000))
-        #expect(
-            later.report(now: Self.moment(5, wall: 1000))
-                == .rebooted(lastStamp: 5300, wallDifference: 605))
+        expect(
+            later.report(now: Self.moment(5, wall: 1000)),
+            equals: .rebooted(lastStamp: 5300, wallDifference: 605))
     }
 
     @Test("runs on when a leader steps down")
@@ -214,6 +215,6 @@ struct ShardClockTests {
             Issue.record("not running")
             return
         }
-        #expect((5299...5301).contains(estimate))
+        expect((5299...5301).contains(estimate))
     }
 }

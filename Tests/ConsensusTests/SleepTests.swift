@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -24,13 +25,13 @@ import Testing
     @Test("without messages or elections") func silent() {
         var cluster = Self.idle()
         cluster.run(5_000)
-        #expect(cluster.takeLines().isEmpty)
-        #expect(Self.sleepers(cluster) == [1, 2, 3] && cluster.leader == 1)
+        expect(cluster.takeLines().isEmpty)
+        expect(Self.sleepers(cluster) == [1, 2, 3] && cluster.leader == 1)
     }
 
     @Test("only if every replica is willing", arguments: [[1, 2], [2, 3]])
     func unwilling(willing: [Int]) {
-        #expect(Self.sleepers(Self.idle(willing: willing)).isEmpty)
+        expect(Self.sleepers(Self.idle(willing: willing)).isEmpty)
     }
 
     @Test("until a write, which commits") func write() {
@@ -38,16 +39,16 @@ import Testing
         cluster.run(1_000)
         let index = cluster.propose(1, "a")
         cluster.settle()
-        #expect(Self.sleepers(cluster).isEmpty && cluster.group(1).commitIndex == index)
+        expect(Self.sleepers(cluster).isEmpty && cluster.group(1).commitIndex == index)
     }
 
     @Test("and gives up its lease", arguments: [nil, RaftFault.wakingRenewsLease])
     func lease(fault: RaftFault?) {
         var cluster = Self.idle(fault: fault)
         cluster.run(1_000)
-        #expect((cluster.read(1) == .now) == (fault != nil))
+        expect((cluster.read(1) == .now), equals: (fault != nil))
         cluster.settle()
-        #expect(cluster.read(1) == .now)
+        expect(cluster.read(1), equals: .now)
     }
 
     @Test("without lengthening the promises that follow") func promises() {
@@ -56,7 +57,7 @@ import Testing
         _ = cluster.propose(1, "a")
         cluster.run(200)
         let now = cluster.replicas[0].now.boot
-        #expect(1...120 ~= cluster.group(1).leaseEnd.milliseconds(since: now))
+        expect(1...120 ~= cluster.group(1).leaseEnd.milliseconds(since: now))
     }
 
     @Test("and elects a leader one timeout after the old one was last heard") func failover() {
@@ -66,9 +67,9 @@ import Testing
         cluster.run(180, cut: [1])
         for number in [2, 3] { cluster.wake(number, heardAt: heardAt[number - 1]) }
         cluster.run(110, cut: [1])
-        #expect([2, 3].allSatisfy { cluster.group($0).role == .follower })
+        expect([2, 3].allSatisfy { cluster.group($0).role == .follower })
         cluster.run(320, cut: [1])
-        #expect([2, 3].contains { cluster.group($0).role == .leader })
+        expect([2, 3].contains { cluster.group($0).role == .leader })
     }
 
     @Test("and a follower that has lost track of it deposes nobody") func restartedFollower() {
@@ -76,8 +77,8 @@ import Testing
         cluster.crash(3)
         cluster.restart(3)
         cluster.run(1_000)
-        #expect(cluster.leader == 1 && cluster.group(3).leader == ScriptCluster.member(1))
-        #expect(cluster.group(1).term == Term(1))
+        expect(cluster.leader == 1 && cluster.group(3).leader == ScriptCluster.member(1))
+        expect(cluster.group(1).term, equals: Term(1))
     }
 
     @Test("and a voter that missed its waking doesn't move the clock ahead") func drift() {
@@ -89,8 +90,8 @@ import Testing
         cluster.settle(cut: [3])
         cluster.wake(3, heardAt: .zero)
         cluster.run(1_500, cut: [1])
-        #expect(cluster.group(2).role == .leader)
+        expect(cluster.group(2).role, equals: .leader)
         let stamps = [1, 2].map { cluster.group($0).stamp(now: cluster.replicas[$0 - 1].now) }
-        #expect(stamps[1] - stamps[0] < 50)
+        expect(stamps[1] - stamps[0], below: 50)
     }
 }

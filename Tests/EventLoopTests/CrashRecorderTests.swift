@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Primitives
 import Testing
 
@@ -20,9 +21,9 @@ import Testing
         let path = folder.path + "/crashes"
         try FileSystem.replace(path, with: bytes)
         let recorder = try CrashRecorder(path, version: version)
-        #expect(recorder.records.allSatisfy { $0.group == 3 && $0.replica == 40 })
+        expect(recorder.records.allSatisfy { $0.group == 3 && $0.replica == 40 })
         // What was cut short is gone: the next record follows on whole ones.
-        #expect(try FileSystem.read(path).count % 32 == 0)
+        try expect(FileSystem.read(path).count % 32, equals: 0)
         return recorder.records.map(\.index)
     }
 
@@ -32,17 +33,18 @@ import Testing
         let whole =
             Self.record(version: 7, index: 1) + Self.record(version: 8, index: 2)
             + Self.record(version: 7, index: 3, magic: 5) + Self.record(version: 7, index: 4)
-        #expect(try Self.opened(whole, version: 7) == [1, 4])
-        #expect(try Self.opened(whole, version: 9) == [])
-        #expect(
-            try Self.opened(whole + Self.record(version: 7, index: 5)[..<31], version: 7) == [1, 4])
-        #expect(try Self.opened([], version: 7) == [])
+        try expect(Self.opened(whole, version: 7), equals: [1, 4])
+        try expect(Self.opened(whole, version: 9), equals: [])
+        try expect(
+            Self.opened(whole + Self.record(version: 7, index: 5)[..<31], version: 7),
+            equals: [1, 4])
+        try expect(Self.opened([], version: 7), equals: [])
     }
 
     @Test("is made where there is none") func missing() throws {
         let folder = try TemporaryFolder()
         let path = folder.path + "/crashes"
-        #expect(try CrashRecorder(path, version: 1).records.isEmpty)
-        #expect(try FileSystem.exists(path))
+        expect(try CrashRecorder(path, version: 1).records.isEmpty)
+        expect(try FileSystem.exists(path))
     }
 }

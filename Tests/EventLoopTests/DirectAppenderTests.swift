@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Primitives
 import Testing
@@ -26,7 +27,7 @@ import Testing
             let isRight =
                 try FileSystem.read(path) == expected
                 + [UInt8](repeating: 0, count: byteCount - expected.count)
-            try #require(isRight)
+            try require(isRight)
         }
     }
 
@@ -38,7 +39,7 @@ import Testing
         try file.fillWithZeros(byteCount)
         let isRight =
             try FileSystem.read(folder.path + "/file") == [UInt8](repeating: 0, count: byteCount)
-        #expect(isRight)
+        expect(isRight)
     }
 
     @Test("a write that is no append changes only its own bytes, and so do those behind it")
@@ -52,6 +53,6 @@ import Testing
             try appender.write(bytes.span, at: offset, to: file)
         }
         let found = try FileSystem.read(folder.path + "/file")
-        #expect(found[..<2] == [1, 4] && found[4999..<5003] == [9, 2, 3, 9])
+        expect(found[..<2] == [1, 4] && found[4999..<5003] == [9, 2, 3, 9])
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Testing
 
@@ -53,17 +54,18 @@ import Testing
             disk.submit(.write("a", at: 0, [4]))
             disk.submit(.write("b", at: 2_999_999, [5, 6]))
             disk.submit(.remove("absent"))
-            #expect(disk.outstandingCount == 6)
+            expect(disk.outstandingCount, equals: 6)
         }
-        #expect(
-            outcomes == [
+        expect(
+            outcomes,
+            equals: [
                 "created a", "wrote a", "renamed a", "no such file or directory", "wrote b",
                 "removed absent",
             ])
         let bytes = try FileSystem.read(path + "/b")
-        #expect(bytes.count == 3_000_001)
-        #expect(bytes[9..<14] == [0, 1, 2, 3, 0])
-        #expect(bytes.suffix(2) == [5, 6])
+        expect(bytes.count, equals: 3_000_001)
+        expect(bytes[9..<14], equals: [0, 1, 2, 3, 0])
+        expect(bytes.suffix(2), equals: [5, 6])
     }
 
     @Test(
@@ -77,11 +79,11 @@ import Testing
         for before in [0, 1, 4999, 5000, 5001] {
             var bytes = [UInt8](repeating: 0xFF, count: before)
             try FileSystem.read(path, into: &bytes)
-            #expect(bytes == contents)
+            expect(bytes, equals: contents)
         }
         var status: [UInt8] = []
         try FileSystem.read("/proc/self/status", into: &status)
-        #expect(status.starts(with: Array("Name:".utf8)))
+        expect(status.starts(with: Array("Name:".utf8)))
     }
 
     @Test("finishing performs what was submitted and reports no more")
@@ -97,8 +99,8 @@ import Testing
             disk.finish()
             loop.stop()
         }
-        #expect(outcomes.isEmpty)
-        #expect(try FileSystem.names(in: path).count == 20)
+        expect(outcomes.isEmpty)
+        try expect(FileSystem.names(in: path).count, equals: 20)
     }
 
     @Test("a replaced file holds the new bytes and leaves nothing else behind")
@@ -107,8 +109,8 @@ import Testing
         let file = folder.path + "/identity"
         try FileSystem.replace(file, with: [1, 2, 3])
         try FileSystem.replace(file, with: [4])
-        #expect(try FileSystem.read(file) == [4])
-        #expect(try FileSystem.names(in: folder.path) == ["identity"])
+        try expect(FileSystem.read(file), equals: [4])
+        try expect(FileSystem.names(in: folder.path), equals: ["identity"])
     }
 
     @Test("a lock is held by one and free again when its file is closed")
@@ -118,8 +120,8 @@ import Testing
         do {
             let first = try File(path, O_RDWR | O_CREAT)
             let second = try File(path, O_RDWR | O_CREAT)
-            #expect(try first.lock())
-            #expect(try !second.lock())
+            expect(try first.lock())
+            expect(try !second.lock())
         }
         let third = try File(path, O_RDWR | O_CREAT)
         // While another test starts a process, that has the lock too, for a moment.
@@ -128,7 +130,7 @@ import Testing
             isLocked = try third.lock()
             if !isLocked { usleep(1000) }
         }
-        #expect(isLocked)
+        expect(isLocked)
     }
 
     @Test("folders are made with those above them")
@@ -136,15 +138,15 @@ import Testing
         let folder = try TemporaryFolder()
         try FileSystem.makeFolder(folder.path + "/a/b")
         try FileSystem.makeFolder(folder.path + "/a/b")
-        #expect(try FileSystem.exists(folder.path + "/a/b"))
+        expect(try FileSystem.exists(folder.path + "/a/b"))
         try FileSystem.removeFolder(folder.path + "/a/b")
         try FileSystem.removeFolder(folder.path + "/a")
-        #expect(try FileSystem.names(in: folder.path) == [])
+        try expect(FileSystem.names(in: folder.path), equals: [])
     }
 
     @Test("what the system refuses says what was tried and why")
     func errors() {
         let error = #expect(throws: SystemError.self) { try FileSystem.read("/proc/absent") }
-        #expect(error?.description == "open /proc/absent: no such file or directory")
+        expect(error?.description, equals: "open /proc/absent: no such file or directory")
     }
 }

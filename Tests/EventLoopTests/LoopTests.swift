@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Primitives
 import Testing
@@ -24,17 +25,17 @@ import Testing
             let stop = LoopTimer(loop: loop)
             stop.start(milliseconds: 0) { for thread in threads { thread.join() } }
         }
-        for thread in received { #expect(thread == Array(0..<messageCount)) }
+        for thread in received { expect(thread, equals: Array(0..<messageCount)) }
     }
 
     @Test("a closed loop takes no mail")
     func closedMailbox() throws {
         let loop = try Loop()
         let handle = loop.handle
-        #expect(handle.post { $0.stop() })
+        expect(handle.post { $0.stop() })
         loop.run()
         loop.close()
-        #expect(!handle.post { $0.stop() })
+        expect(!handle.post { $0.stop() })
     }
 
     @Test("threads may post while the loop is closing")
@@ -45,7 +46,7 @@ import Testing
             let thread = try WorkerThread(name: "poster") { while mailbox.post(1) {} }
             loop.close()
             thread.join()
-            #expect(!mailbox.post(1))
+            expect(!mailbox.post(1))
         }
     }
 
@@ -57,14 +58,14 @@ import Testing
         try runLoop { loop in
             let own = Self.niceness
             let mailbox = try Mailbox<Int32>(loop: loop) { found in
-                #expect(found == [isInBackground ? own + 10 : own])
+                expect(found, equals: [isInBackground ? own + 10 : own])
                 loop.stop()
             }
             let thread = try WorkerThread(name: "worker", isInBackground: isInBackground) {
                 mailbox.post(Self.niceness)
             }
             thread.join()
-            #expect(Self.niceness == own)
+            expect(Self.niceness, equals: own)
         }
     }
 
@@ -97,8 +98,9 @@ import Testing
             }
         }
         // On a busy machine the first two may be due in the same turn.
-        #expect(events.first == "once")
-        #expect(events.filter { $0 != "once" }.suffix(4) == ["again 1", "end", "again 2", "end"])
+        expect(events.first, equals: "once")
+        expect(
+            events.filter { $0 != "once" }.suffix(4), equals: ["again 1", "end", "again 2", "end"])
     }
 
     @Test("the process's signals reach the loop")
@@ -109,25 +111,25 @@ import Testing
                 received.append(signal)
                 loop.stop()
             }
-            #expect(watcher.isOpen)
+            expect(watcher.isOpen)
             kill(getpid(), SIGUSR1)
         }
-        #expect(received == [SIGUSR1])
+        expect(received, equals: [SIGUSR1])
     }
 
     @Test("boot time goes forward, wall time is after 2020, the boot has an id")
     func clocks() throws {
         let first = SystemClock.now()
         let second = SystemClock.now()
-        #expect(first.boot <= second.boot && first.boot > .zero)
-        #expect(first.wallMilliseconds > 1_577_836_800_000)
-        #expect(try SystemClock.bootID() == SystemClock.bootID())
-        #expect(try SystemClock.bootID() != 0)
+        expect(first.boot <= second.boot && first.boot > .zero)
+        expect(first.wallMilliseconds, above: 1_577_836_800_000)
+        try expect(SystemClock.bootID(), equals: SystemClock.bootID())
+        try expect(SystemClock.bootID(), differsFrom: 0)
     }
 
     @Test("random bytes differ from one call to the next")
     func randomness() {
-        #expect(SystemRandom.bytes(32).count == 32)
-        #expect(SystemRandom.bytes(32) != SystemRandom.bytes(32))
+        expect(SystemRandom.bytes(32).count, equals: 32)
+        expect(SystemRandom.bytes(32), differsFrom: SystemRandom.bytes(32))
     }
 }

@@ -1,16 +1,17 @@
 import EventLoop
+import Expectations
 import Glibc
 import Primitives
 import Testing
 
 @Suite struct SocketTests {
     private func anyPort(_ host: String) throws -> SocketAddress {
-        try #require(SocketAddress(Address(host: host, port: 0)))
+        try require(SocketAddress(Address(host: host, port: 0)))
     }
 
     private func bound(_ listener: TCPListener) throws -> SocketAddress {
-        let address = try #require(listener.boundAddress)
-        return try #require(SocketAddress(address))
+        let address = try require(listener.boundAddress)
+        return try require(SocketAddress(address))
     }
 
     /// Sends `payload` to an echo server over `host` and returns what came back.
@@ -35,7 +36,7 @@ import Testing
                 server.onWritable = flush
                 server.resume()
             }
-            let port = try #require(listener.boundAddress).port
+            let port = try require(listener.boundAddress).port
             let client = try TCPConnection(loop: loop)
             var unsent = payload
             let push = { (client: TCPConnection) in
@@ -50,10 +51,10 @@ import Testing
                 received.append(copying: bytes)
                 if received.count >= payload.count { loop.stop() }
             }
-            let address = try #require(
+            let address = try require(
                 SocketAddress(Address(host: clientHost, port: port)))
             try client.connect(to: address) { error in
-                #expect(error == nil)
+                expectNil(error)
                 client.resume()
                 push(client)
             }
@@ -66,12 +67,12 @@ import Testing
         arguments: [1, 100_000, 8 << 20])
     func echoes(byteCount: Int) throws {
         let payload = (0..<byteCount).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
-        #expect(try echo(payload, host: "127.0.0.1", through: "127.0.0.1") == payload)
+        try expect(echo(payload, host: "127.0.0.1", through: "127.0.0.1"), equals: payload)
     }
 
     @Test("a listener on :: takes v4 connections")
     func dualStack() throws {
-        #expect(try echo([1, 2, 3], host: "::", through: "127.0.0.1") == [1, 2, 3])
+        try expect(echo([1, 2, 3], host: "::", through: "127.0.0.1"), equals: [1, 2, 3])
     }
 
     @Test("a port in use is refused")
@@ -82,7 +83,7 @@ import Testing
             let error = #expect(throws: SystemError.self) {
                 try TCPListener(loop: loop, address: taken) { $0.close() }
             }
-            #expect(error?.reason == "address already in use")
+            expect(error?.reason, equals: "address already in use")
             loop.stop()
         }
     }
@@ -101,9 +102,9 @@ import Testing
                 error = $0
                 loop.stop()
             }
-            #expect(error == nil)
+            expectNil(error)
         }
-        #expect(error?.reason == "connection refused")
+        expect(error?.reason, equals: "connection refused")
     }
 
     @Test("the end that the peer makes is reported once, one's own is not")
@@ -122,7 +123,7 @@ import Testing
             client.onEnd = { _, _ in ends.append("client") }
             try client.connect(to: address) { _ in client.close() }
         }
-        #expect(ends == ["server end"])
+        expect(ends, equals: ["server end"])
     }
 
     @Test("a paused connection reads nothing until it is resumed")
@@ -135,7 +136,7 @@ import Testing
                     events.append("read \(bytes.count)")
                     guard events.count == 1 else { return loop.stop() }
                     server.pause()
-                    #expect(kept.first?.send([4, 5].span) == 2)
+                    expect(kept.first?.send([4, 5].span), equals: 2)
                     let timer = LoopTimer(loop: loop)
                     timer.start(milliseconds: 20) {
                         events.append("resume")
@@ -148,10 +149,10 @@ import Testing
             let client = try TCPConnection(loop: loop)
             kept = [client]
             try client.connect(to: address) { _ in
-                #expect(client.send([1, 2, 3].span) == 3)
+                expect(client.send([1, 2, 3].span), equals: 3)
             }
         }
-        #expect(events == ["read 3", "resume", "read 2"])
+        expect(events, equals: ["read 3", "resume", "read 2"])
     }
 
     @Test("another loop takes over an accepted connection")
@@ -176,10 +177,10 @@ import Testing
             }
             try client.connect(to: address) { _ in
                 client.resume()
-                #expect(client.send([7, 8, 9].span) == 3)
+                expect(client.send([7, 8, 9].span), equals: 3)
             }
         }
-        #expect(received == [7, 8, 9])
+        expect(received, equals: [7, 8, 9])
     }
 
     @Test("without a file descriptor, connections wait until there is one") func noDescriptor()
@@ -229,12 +230,12 @@ import Testing
                 packets.append("\([UInt8](copying: bytes)) from \(sender.address.host)")
                 loop.stop()
             }
-            let port = try #require(server.boundAddress).port
+            let port = try require(server.boundAddress).port
             let client = try UDPSocket(loop: loop, address: anyPort("127.0.0.1")) { _, _ in }
-            let target = try #require(SocketAddress(Address(host: "127.0.0.1", port: port)))
+            let target = try require(SocketAddress(Address(host: "127.0.0.1", port: port)))
             client.send([5, 6].span, to: target)
         }
-        #expect(packets == ["[5, 6] from 127.0.0.1"])
+        expect(packets, equals: ["[5, 6] from 127.0.0.1"])
     }
 
     @Test("finds the addresses of a name, and says when there is none")
@@ -250,7 +251,7 @@ import Testing
                 }
             }
         }
-        #expect(outcomes == ["found", "none"])
+        expect(outcomes, equals: ["found", "none"])
     }
 
     @Test("all who ask for a name get their answer, each with its own port")
@@ -264,7 +265,7 @@ import Testing
                 }
             }
         }
-        #expect(ports == Array(1...20))
+        expect(ports, equals: Array(1...20))
     }
 
     @Test(
@@ -272,7 +273,7 @@ import Testing
         arguments: [("127.0.0.1", true), ("::1", true), ("localhost", false), ("1.2.3", false)])
     func numeric(host: String, isNumeric: Bool) {
         let address = Address(host: host, port: 5)
-        #expect(SocketAddress(address)?.address == (isNumeric ? address : nil))
+        expect(SocketAddress(address)?.address, equals: (isNumeric ? address : nil))
     }
 
     @Test("of many connections that end at once only some are closed in each turn")
@@ -288,7 +289,7 @@ import Testing
             var clients: [TCPConnection] = []
             let listener = try TCPListener(loop: loop, address: anyPort("127.0.0.1")) { server in
                 server.onEnd = { _, error in
-                    #expect(error == nil)
+                    expectNil(error)
                     endedCount += 1
                     endedInTurn += 1
                 }
@@ -298,12 +299,12 @@ import Testing
             }
             for _ in 0..<count {
                 let client = try TCPConnection(loop: loop)
-                try client.connect(to: bound(listener)) { #expect($0 == nil) }
+                try client.connect(to: bound(listener)) { expectNil($0) }
                 clients.append(client)
             }
         }
-        #expect(endedCount == count)
-        #expect(mostInTurn <= 64)
+        expect(endedCount, equals: count)
+        expect(mostInTurn, atMost: 64)
     }
 }
 

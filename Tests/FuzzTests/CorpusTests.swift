@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import FuzzTargets
 import Primitives
@@ -14,7 +15,7 @@ import Testing
         let files = try FileManager.default.contentsOfDirectory(
             at: folder, includingPropertiesForKeys: nil
         ).sorted { $0.path < $1.path }
-        #expect(!files.isEmpty)
+        expect(!files.isEmpty)
         for file in files {
             let bytes = [UInt8](try Data(contentsOf: file))
             #expect(throws: Never.self, "\(target)/\(file.lastPathComponent)") {

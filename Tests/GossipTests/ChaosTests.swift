@@ -1,3 +1,4 @@
+import Expectations
 import Gossip
 import Primitives
 import Testing
@@ -24,12 +25,12 @@ import Testing
         network.hasLinks = true
         for name in names { revive(name, on: &network) }
         let taken = network.run(atMost: 20_000) { $0.isConverged }
-        #expect(taken != nil, "\(network.lines.suffix(40).joined(separator: "\n"))")
+        expect(taken != nil, "\(network.lines.suffix(40).joined(separator: "\n"))")
         network.run(milliseconds: 5_000)
         let deathsBefore = network.deaths.count
         network.run(milliseconds: 10_000)
-        #expect(network.deaths.count == deathsBefore)
-        #expect(network.conflicts.isEmpty)
+        expect(network.deaths.count, equals: deathsBefore)
+        expect(network.conflicts.isEmpty)
     }
 
     private func fault(

@@ -1,3 +1,4 @@
+import Expectations
 import Gossip
 import Primitives
 import Testing
@@ -22,7 +23,7 @@ import Testing
     static var everything: GossipPacket { GossipPacket(sender: record, messages: everyMessage) }
 
     @Test("reads back what was written") func roundTrip() throws {
-        #expect(try GossipPacket(decoding: Self.everything.encode()) == Self.everything)
+        try expect(GossipPacket(decoding: Self.everything.encode()), equals: Self.everything)
     }
 
     /// The bytes of version 1. They never change; a later version may only add to them.
@@ -42,7 +43,7 @@ import Testing
             + "06" + "1400" + "06000000" + "0700000000000000" + "0800000000000000"
             + "07" + "0000" + "08" + "0100" + "00" + "08" + "0100" + "01"
         let bytes = Self.everything.encode()
-        #expect(bytes.map { hexadecimal(UInt64($0), digitCount: 2) }.joined() == expected)
+        expect(bytes.map { hexadecimal(UInt64($0), digitCount: 2) }.joined(), equals: expected)
     }
 
     @Test("refuses every prefix that ends within a message") func prefixes() {
@@ -55,7 +56,7 @@ import Testing
         }
         for count in 0..<bytes.count {
             let packet = try? GossipPacket(decoding: Array(bytes.prefix(count)))
-            #expect((packet != nil) == boundaries.contains(count), "prefix of \(count) bytes")
+            expect((packet != nil), equals: boundaries.contains(count), "prefix of \(count) bytes")
         }
     }
 
@@ -64,7 +65,7 @@ import Testing
         bytes += [200, 3, 0, 1, 2, 3]
         bytes += [2, 10, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0xAA, 0xBB]
         let packet = try GossipPacket(decoding: bytes)
-        #expect(packet.messages == [.join, .ack(sequence: 9)])
+        expect(packet.messages, equals: [.join, .ack(sequence: 9)])
     }
 
     @Test("refuses another version, and records that no node sends") func refusals() {
@@ -112,12 +113,12 @@ import Testing
             }
             if round % 50 == 0 { network.run(milliseconds: 20) }
         }
-        #expect(network.core("n1").malformedCount - malformedBefore > 500)
+        expect(network.core("n1").malformedCount - malformedBefore, above: 500)
         // The three still hold each other alive, whatever strangers were made up besides.
         network.run(milliseconds: 20_000)
         for host in ["n1", "n2", "n3"] {
             let known = network.core(host).members.filter { $0.id.rawValue <= 3 }
-            #expect(known.map(\.status) == [.alive, .alive])
+            expect(known.map(\.status), equals: [.alive, .alive])
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Testing
 
@@ -18,12 +19,12 @@ import Testing
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
             try replayed.write(to: file, atomically: true, encoding: .utf8)
         } else {
-            #expect(replayed == text)
+            expect(replayed, equals: text)
         }
     }
 
     @Test("names every script") func complete() throws {
         let files = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
-        #expect(files.count == 11)
+        expect(files.count, equals: 11)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Gossip
 import Primitives
 import Testing
@@ -9,8 +10,8 @@ import Testing
         network.delayMilliseconds = 1...20
         network.startNodes(count)
         let taken = network.run(atMost: 3_000) { $0.isConverged }
-        #expect(try #require(taken) > 0)
-        #expect(network.highestDatagramByteCount <= network.settings.maxDatagramByteCount)
+        try expect(require(taken), above: 0)
+        expect(network.highestDatagramByteCount, atMost: network.settings.maxDatagramByteCount)
     }
 
     @Test("all find each other while datagrams are lost and repeated", arguments: [5, 12], 1...4)
@@ -21,28 +22,28 @@ import Testing
         network.duplicatePercent = 10
         network.startNodes(count)
         let joined = network.run(atMost: 10_000) { $0.isConverged }
-        #expect(joined != nil)
+        expect(joined != nil)
     }
 
     @Test("a chain of seeds is enough") func chain() {
         var network = VirtualNetwork(seed: 5)
         for id in 1...8 { network.start(UInt64(id), on: "n\(id)", seeds: ["n\(max(1, id - 1))"]) }
         let joined = network.run(atMost: 5_000) { $0.isConverged }
-        #expect(joined != nil)
+        expect(joined != nil)
     }
 
     @Test("seeds that are learned after the start are as good") func laterSeeds() {
         var network = VirtualNetwork(seed: 6)
         for id in 1...4 { network.start(UInt64(id), on: "n\(id)", seeds: ["gone"]) }
         let alone = network.run(atMost: 5_000) { $0.isConverged }
-        #expect(alone == nil)
+        expectNil(alone)
         for host in ["n2", "n3", "n4"] {
             network.withCore(host) { core, now, _ in
                 core.add(seeds: [VirtualNetwork.addresses("n1").peer], now: now)
             }
         }
         let joined = network.run(atMost: 5_000) { $0.isConverged }
-        #expect(joined != nil)
+        expect(joined != nil)
     }
 
     @Test("no one is taken for dead at 10 % loss, even without peer links")
@@ -57,9 +58,9 @@ import Testing
             network.run(milliseconds: 60_000)
             if !network.deaths.isEmpty { runsWithDeaths += 1 }
             let settled = network.run(atMost: 5_000) { $0.isConverged }
-            #expect(settled != nil)
+            expect(settled != nil)
         }
-        #expect(runsWithDeaths <= 1)
+        expect(runsWithDeaths, atMost: 1)
     }
 
     @Test("a dead node is known to be dead in time", arguments: [3, 5, 10], 1...4)
@@ -75,10 +76,10 @@ import Testing
                 $0.core.member(victim)?.status == .dead
             }
         }
-        #expect(try #require(taken) >= 2_000)
+        try expect(require(taken), atLeast: 2_000)
         let isConverged = network.isConverged
-        #expect(isConverged)
-        #expect(network.deaths.allSatisfy { $0.member == victim })
+        expect(isConverged)
+        expect(network.deaths.allSatisfy { $0.member == victim })
     }
 
     @Test("halves that held each other dead join again, without seeds", arguments: 1...5)
@@ -94,11 +95,11 @@ import Testing
         network.run(milliseconds: 60_000)
         for host in ["n2", "n3", "n4", "n5"] {
             let dead = network.core(host).members.filter { $0.status == .dead }
-            #expect(dead.count == 3)
+            expect(dead.count, equals: 3)
         }
         network.cuts = []
         let joined = network.run(atMost: 15_000) { $0.isConverged }
-        #expect(joined != nil)
+        expect(joined != nil)
     }
 
     @Test("a restart is believed by all and is no duplicate", arguments: 1...4)
@@ -120,9 +121,9 @@ import Testing
                                 >= incarnation
                     }
             }
-            #expect(taken != nil)
+            expect(taken != nil)
         }
-        #expect(network.conflicts.isEmpty)
+        expect(network.conflicts.isEmpty)
     }
 
     @Test("a copied directory is noticed by both, and the later must stop", arguments: 1...16)
@@ -134,14 +135,14 @@ import Testing
         network.run(milliseconds: 5_000)
         network.start(2, on: "copy", seeds: ["n4"])
         let taken = network.run(atMost: 8_000) { $0.conflicts.count >= 2 }
-        #expect(taken != nil)
+        expect(taken != nil)
         let verdicts = network.conflicts.map { "\($0.host) \($0.isOursLater)" }.sorted()
-        #expect(verdicts == ["copy true", "n2 false"])
-        #expect(network.core("n2").hasDuplicateIdentity)
+        expect(verdicts, equals: ["copy true", "n2 false"])
+        expect(network.core("n2").hasDuplicateIdentity)
         network.stop("copy")
         let joined = network.run(atMost: 60_000) { !$0.core("n2").hasDuplicateIdentity }
-        #expect(joined != nil)
-        #expect(network.core("n1").member(NodeID(2))?.addresses.peer.host == "n2")
+        expect(joined != nil)
+        expect(network.core("n1").member(NodeID(2))?.addresses.peer.host, equals: "n2")
     }
 
     @Test("a late packet of the process before a restart proves nothing") func latePacket() {
@@ -162,13 +163,13 @@ import Testing
             let source = Address(host: "n3", port: 17000)
             core.receive(datagram: late.encode(), from: source, now: now, into: &effects)
             // The answer to its ping, and the question whether it is still there.
-            #expect(effects.count == 2)
+            expect(effects.count, equals: 2)
         }
         network.run(milliseconds: 3_000)
-        #expect(network.conflicts.isEmpty)
-        #expect(!network.core("n2").hasDuplicateIdentity)
+        expect(network.conflicts.isEmpty)
+        expect(!network.core("n2").hasDuplicateIdentity)
         let isConverged = network.isConverged
-        #expect(isConverged)
+        expect(isConverged)
     }
 
     @Test("a seed that is the node itself under another name is recognised") func ownAlias() throws
@@ -180,17 +181,17 @@ import Testing
             processSeed: 2, now: .zero)
         var effects: [GossipEffect] = []
         core.tick(now: .zero, into: &effects)
-        #expect(core.node(atSeed: alias) == nil)
-        guard case .datagram(alias, let bytes) = try #require(effects.first) else {
+        expectNil(core.node(atSeed: alias))
+        guard case .datagram(alias, let bytes) = try require(effects.first) else {
             Issue.record("\(effects)")
             return
         }
         effects = []
         let later = Instant.zero.advanced(milliseconds: 1)
         core.receive(datagram: bytes, from: alias, now: later, into: &effects)
-        #expect(core.node(atSeed: alias) == NodeID(1))
+        expect(core.node(atSeed: alias), equals: NodeID(1))
         core.tick(now: Instant.zero.advanced(milliseconds: 900), into: &effects)
-        #expect(effects.isEmpty)
+        expect(effects.isEmpty)
     }
 
     @Test("a piece of a link that another node sent is dropped") func wrongLink() {
@@ -201,10 +202,10 @@ import Testing
             sender: GossipPacketTests.record, messages: [.pushPull(isReply: false)])
         network.withCore("n1") { core, now, effects in
             core.receive(stream: packet.encode(), from: NodeID(2), now: now, into: &effects)
-            #expect(effects.isEmpty)
+            expect(effects.isEmpty)
         }
-        #expect(network.core("n1").malformedCount == 1)
-        #expect(network.core("n1").member(GossipPacketTests.record.id) == nil)
+        expect(network.core("n1").malformedCount, equals: 1)
+        expectNil(network.core("n1").member(GossipPacketTests.record.id))
     }
 
     @Test("a node that stood still comes back and blames no one", arguments: 1...4)
@@ -215,11 +216,11 @@ import Testing
         network.run(milliseconds: 5_000)
         network.pause("n3")
         network.run(milliseconds: 20_000)
-        #expect(network.core("n1").member(NodeID(3))?.status == .dead)
+        expect(network.core("n1").member(NodeID(3))?.status, equals: .dead)
         network.resume("n3")
         let joined = network.run(atMost: 8_000) { $0.isConverged }
-        #expect(joined != nil)
-        #expect(network.deaths.allSatisfy { $0.member == NodeID(3) })
+        expect(joined != nil)
+        expect(network.deaths.allSatisfy { $0.member == NodeID(3) })
     }
 
     @Test("the same seed gives the same packets, another seed gives others")
@@ -240,8 +241,8 @@ import Testing
             return (network.checksum, network.lines)
         }
         let first = life(7)
-        #expect(first == life(7))
-        #expect(first.0 != life(8).0)
+        expect(first == life(7))
+        expect(first.0, differsFrom: life(8).0)
     }
 
     @Test("a suspicion doesn't run out while the suspecting node stands still", arguments: 1...4)
@@ -253,14 +254,14 @@ import Testing
         let suspects = network.run(atMost: 3_000) {
             $0.core("n3").member(NodeID(2))?.status == .suspect
         }
-        #expect(suspects != nil)
+        expect(suspects != nil)
         network.pause("n3")
         network.cuts = []
         network.run(milliseconds: 10_000)
         network.resume("n3")
         let joined = network.run(atMost: 5_000) { $0.isConverged }
-        #expect(joined != nil)
-        #expect(!network.deaths.contains { $0.host == "n3" })
+        expect(joined != nil)
+        expect(!network.deaths.contains { $0.host == "n3" })
     }
 
     @Test("hints and epochs reach everyone, and only later terms replace") func hints() {
@@ -286,11 +287,11 @@ import Testing
                     && host.core.hints.allSatisfy { $0.term == Term(30) && $0.leader == NodeID(30) }
             }
         }
-        #expect(taken != nil)
+        expect(taken != nil)
         network.run(milliseconds: 15_000)
-        #expect(network.epochs.contains { $0.host == "n5" && $0.epoch == 30 })
-        #expect(!network.epochs.contains { $0.host == "n1" })
-        #expect(network.highestDatagramByteCount <= network.settings.maxDatagramByteCount)
+        expect(network.epochs.contains { $0.host == "n5" && $0.epoch == 30 })
+        expect(!network.epochs.contains { $0.host == "n1" })
+        expect(network.highestDatagramByteCount, atMost: network.settings.maxDatagramByteCount)
     }
 
     @Test("a tombstone is forgotten in the end") func tombstones() {
@@ -300,10 +301,10 @@ import Testing
         network.run(milliseconds: 5_000)
         network.stop("n3")
         network.run(milliseconds: 15_000)
-        #expect(network.core("n1").member(NodeID(3))?.status == .dead)
+        expect(network.core("n1").member(NodeID(3))?.status, equals: .dead)
         network.run(milliseconds: 30_000)
-        #expect(network.core("n1").member(NodeID(3)) == nil)
-        #expect(network.core("n2").member(NodeID(3)) == nil)
+        expectNil(network.core("n1").member(NodeID(3)))
+        expectNil(network.core("n2").member(NodeID(3)))
     }
 
     @Test("a quiet cluster sends a bounded number of packets") func quiet() {
@@ -314,6 +315,6 @@ import Testing
         network.isTracing = true
         network.run(milliseconds: 10_000)
         // A ping and its answer each half second from each of ten, and a push-pull now and then.
-        #expect((380...440).contains(network.lines.count))
+        expect((380...440).contains(network.lines.count))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -37,16 +38,16 @@ import Testing
                     found.append(try document.element(index, of: node))
                 }
             }
-            try #require(found.allSatisfy { $0?.memberStart == range.lowerBound })
-            let child = try #require(found[0])
+            try require(found.allSatisfy { $0?.memberStart == range.lowerBound })
+            let child = try require(found[0])
             let end = try document.range(of: child).upperBound
-            try #require(end == range.upperBound && text.span.valueEnd(at: child.start) == end)
+            try require(end == range.upperBound && text.span.valueEnd(at: child.start) == end)
             try check(child, of: text, &document)
         }
         let (count, past) = (
             try document.childCount(of: node), try document.element(expected.count, of: node)
         )
-        try #require(count == expected.count && past == nil)
+        try require(count == expected.count && past == nil)
     }
 
     @Test("children are found as byte by byte, at every alignment", arguments: 0..<64)
@@ -67,7 +68,7 @@ import Testing
             let (byteCount, contents) = (
                 JSONString.byteCount(of: text.span), JSONString.decode(text.span)
             )
-            #expect(byteCount == contents.count)
+            expect(byteCount, equals: contents.count)
         }
     }
 
@@ -88,7 +89,7 @@ import Testing
             for step in splices.steps(in: text.span) {
                 result.replaceSubrange(step.range, with: step.text)
             }
-            try #require(!splices.isEmpty && result == expected && byteCount == expected.count)
+            try require(!splices.isEmpty && result == expected && byteCount == expected.count)
         }
     }
 }

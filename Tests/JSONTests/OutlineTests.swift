@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -49,7 +50,7 @@ import Testing
                 text.replaceSubrange(step.range, with: step.text)
                 let result = text
                 let isCanonical = JSONScanner.isCanonical(result.span)
-                try #require(isCanonical)
+                try require(isCanonical)
                 if outline.follow(replacementOf: step.range, in: result.span) {
                     followedCount += 1
                 } else {
@@ -130,10 +131,10 @@ import Testing
             let shapes = [subject.outline, fresh].map {
                 $0.branches.map { [$0.start, $0.end, $0.depth, $0.count] }
             }
-            try #require(shapes[0] == shapes[1])
-            try #require(try survey(text, subject.outline) == survey(text, nil))
+            try require(shapes[0] == shapes[1])
+            try require(try survey(text, subject.outline) == survey(text, nil))
         }
-        #expect(subject.followedCount > 50)
+        expect(subject.followedCount, above: 50)
     }
 
     @Test("runs keep their size while one place grows and others shrink", arguments: [0, 500, -1])
@@ -145,8 +146,8 @@ import Testing
             let result = text
             let isKept = outline.follow(replacementOf: range, in: result.span)
             let runs = outline.branches[0].runs
-            try #require(isKept && runs.count <= text.count / 32 + 2)
-            try #require(zip(runs, runs.dropFirst()).allSatisfy { $1.offset - $0.offset <= 128 })
+            try require(isKept && runs.count <= text.count / 32 + 2)
+            try require(zip(runs, runs.dropFirst()).allSatisfy { $1.offset - $0.offset <= 128 })
         }
         for _ in 0..<1000 {
             let offset = position < 0 ? text.count - 2 : 1 + 2 * position
@@ -164,7 +165,7 @@ import Testing
         let (outline, end) = (JSONOutline(text.span), text.count - 2)
         text.replaceSubrange(end - 4..<end, with: ",3],[2,3".utf8)
         let isKept = outline.follow(replacementOf: end - 4..<end, in: text.span)
-        #expect(!isKept)
+        expect(!isKept)
     }
 
     @Test("most runs of an object are ruled out for a name") func filters() {
@@ -177,6 +178,6 @@ import Testing
             let bits = OutlineBranch.NameBits(name.span, name.indices)
             candidateCount += runs.count { $0.mayContain(bits) }
         }
-        #expect(candidateCount < 200 * runs.count / 20)
+        expect(candidateCount, below: 200 * runs.count / 20)
     }
 }

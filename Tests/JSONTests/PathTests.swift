@@ -1,3 +1,4 @@
+import Expectations
 import JSON
 import Primitives
 import Testing
@@ -22,7 +23,9 @@ import Testing
             ("$.o[?@.p == $['x y'].p].p", "[2.0]"), ("$.o[?(@.s != null)].p", "[1,2.0]"),
             ("$.o[?(!@.p || @.s < 'b')].s", #"["a",null]"#), ("$.o[?(@.q != 1)]", "[]"),
         ])
-    func selects(path: String, expected: String) throws { #expect(try select(path) == expected) }
+    func selects(path: String, expected: String) throws {
+        try expect(select(path), equals: expected)
+    }
 
     @Test(
         "a path is refused with the reason",
@@ -34,7 +37,7 @@ import Testing
         ])
     func refuses(path: String, reason: String) {
         let error = #expect(throws: JSONError.self) { try select(path) }
-        #expect(error?.message.contains(reason) == true)
+        expect(error?.message.contains(reason), equals: true)
     }
 
     @Test("a path that multiplies its matches is stopped") func multiplies() {
@@ -76,10 +79,10 @@ import Testing
                 let byteCount = try splices.resolve(byteCount: bytes.count, meter: &document.meter)
                 let result = splices.apply(to: bytes.span)
                 let isCanonical = JSONScanner.isCanonical(result.span)
-                #expect(isCanonical && result.count == byteCount)
+                expect(isCanonical && result.count == byteCount)
                 if result != bytes { changedCount += 1 }
             }
         }
-        #expect(changedCount > 200)
+        expect(changedCount, above: 200)
     }
 }

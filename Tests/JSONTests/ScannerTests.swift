@@ -1,3 +1,4 @@
+import Expectations
 import JSON
 import Primitives
 import Testing
@@ -16,10 +17,10 @@ func canonical(_ text: String) throws(JSONError) -> String {
             (#"{"a":1,"b":{"c":1,"c":2},"\u0061":[3]}"#, #"{"a":[3],"b":{"c":2}}"#),
         ])
     func rewrites(text: String, expected: String) throws {
-        #expect(try canonical(text) == expected)
+        try expect(canonical(text), equals: expected)
         let bytes = Array(expected.utf8)
         let isCanonical = JSONScanner.isCanonical(bytes.span)
-        #expect(isCanonical)
+        expect(isCanonical)
     }
 
     @Test(
@@ -31,7 +32,7 @@ func canonical(_ text: String) throws(JSONError) -> String {
         ])
     func errors(text: String, offset: Int) {
         let error = #expect(throws: JSONError.self) { try canonical(text) }
-        #expect(error?.message.hasPrefix("invalid JSON at offset \(offset):") == true)
+        expect(error?.message.hasPrefix("invalid JSON at offset \(offset):"), equals: true)
     }
 
     @Test("a duplicate is found among any number of names", arguments: [1, 63, 64, 65, 300])
@@ -39,7 +40,7 @@ func canonical(_ text: String) throws(JSONError) -> String {
         let members = (0..<count).map { "\"a long name \($0)\":\($0)" }.joined(separator: ",")
         for repeated in [0, count - 1] {
             let text = "{\(members),\"a long name \(repeated)\":\(repeated)}"
-            #expect(try canonical(text) == "{\(members)}")
+            try expect(canonical(text), equals: "{\(members)}")
         }
     }
 
@@ -47,14 +48,14 @@ func canonical(_ text: String) throws(JSONError) -> String {
         let texts = [42, 0.00001, 1e-7, 1e16, -2.5e300].map {
             String(decoding: JSONNumber.double($0).text, as: UTF8.self)
         }
-        #expect(texts == ["42.0", "0.00001", "1e-7", "1e16", "-2.5e300"])
+        expect(texts, equals: ["42.0", "0.00001", "1e-7", "1e16", "-2.5e300"])
         var generator = SeededGenerator(seed: 1)
         for _ in 0..<1000 {
             let value =
                 Double(generator.next()) / Double(1 + generator.next() >> generator.below(64))
             let text = JSONNumber.double(value).text
             let parsed = JSONNumber(text.span)
-            #expect(parsed == .double(value))
+            expect(parsed, equals: .double(value))
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -24,17 +25,19 @@ struct ClockLagTests {
         throws
     {
         let found = try stored([lag])[0]
-        #expect([0, 400_000, 900_000].map { found.wallTime(of: $0) - $0 } == [lag, lag / 2, 0])
+        expect(
+            [0, 400_000, 900_000].map { found.wallTime(of: $0) - $0 }, equals: [lag, lag / 2, 0])
     }
 
     @Test("delayed heartbeats add no lag") func noise() throws {
-        #expect(try stored([800, 1, 900]).map { $0.wallTime(of: 100_000) } == [100_000])
-        #expect(try stored([3800, 2998, 3900]).map { $0.wallTime(of: 100_000) } == [103_000])
+        try expect(stored([800, 1, 900]).map { $0.wallTime(of: 100_000) }, equals: [100_000])
+        try expect(stored([3800, 2998, 3900]).map { $0.wallTime(of: 100_000) }, equals: [103_000])
     }
 
     @Test("setting the wall clock starts a new measurement") func step() throws {
-        #expect(
-            try stored([0, 0, 0], wallStep: 9000).map { $0.wallTime(of: $0.start) - $0.start } == [
+        try expect(
+            stored([0, 0, 0], wallStep: 9000).map { $0.wallTime(of: $0.start) - $0.start },
+            equals: [
                 0, 9000,
             ])
     }

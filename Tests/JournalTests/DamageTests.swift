@@ -1,4 +1,5 @@
 @testable import Journal
+import Expectations
 import Primitives
 import Testing
 
@@ -64,11 +65,11 @@ struct DamageTests {
             disk.flip(file, at: flipped, mask: 1 << UInt8(generator.below(8)))
             let recovery = try recover(disk, life)
             let damage = recovery.report.damages.first
-            #expect(damage?.file == file, "byte \(flipped) of \(file)")
+            expect(damage?.file, equals: file, "byte \(flipped) of \(file)")
             let range = damage.map { $0.offset..<$0.offset + $0.byteCount } ?? 0..<0
-            #expect(range.contains(flipped), "byte \(flipped) of \(file): \(range)")
-            #expect(complaint(recovery, life) == nil)
-            #expect(!recovery.report.damageLines.isEmpty)
+            expect(range.contains(flipped), "byte \(flipped) of \(file): \(range)")
+            expectNil(complaint(recovery, life))
+            expect(!recovery.report.damageLines.isEmpty)
         }
     }
 
@@ -87,14 +88,14 @@ struct DamageTests {
             let recovery = try recover(disk, life)
             let report = recovery.report
             guard report.damages.isEmpty, report.quarantined.isEmpty else { continue }
-            #expect(life.kept(by: JournalModel(recovery.groups), guaranteed: 0) != nil)
+            expect(life.kept(by: JournalModel(recovery.groups), guaranteed: 0) != nil)
         }
     }
 
     @Test("damage to one entry concerns its group only", arguments: 0..<20 as Range<UInt64>)
     func namesOneGroup(seed: UInt64) throws {
         let life = try finishedLife(seed)
-        let link = try #require(try life.chain().last)
+        let link = try require(try life.chain().last)
         let reader = try reader(link, life)
         for header in reader.headers(after: 0).dropLast() {
             let batch = try reader.batch(
@@ -108,12 +109,12 @@ struct DamageTests {
                 file: .segment(link.sequence), offset: record.offset,
                 byteCount: record.body.upperBound - record.offset,
                 what: "a record with a wrong checksum")
-            #expect(recovery.report.damages == [expected])
-            #expect(complaint(recovery, life, groups: [group]) == nil)
+            expect(recovery.report.damages, equals: [expected])
+            expectNil(complaint(recovery, life, groups: [group]))
             // It may have been removed, and even made anew, behind the damage.
             let isSound = recovery.groups.first { $0.group == group }?.quarantine == nil
             let isRemoved = try isRemoved(group, behind: record, reader)
-            #expect(isSound == isRemoved)
+            expect(isSound, equals: isRemoved)
         }
     }
 
@@ -133,7 +134,7 @@ struct DamageTests {
     @Test("a segment of a newer format is refused")
     func refusesNewerFormat() throws {
         let life = try finishedLife(4)
-        let segment = try #require(life.segments.last)
+        let segment = try require(life.segments.last)
         var bytes = try life.disk.read(segment)
         bytes.replaceSubrange(0..<8, with: SegmentHeader.magic)
         bytes.store(littleEndian: UInt32(9), at: 8)
@@ -149,15 +150,15 @@ struct DamageTests {
     @Test("a group whose snapshot file is gone is quarantined, and no other one")
     func missesSnapshot() throws {
         let life = try finishedLife(3)
-        let place = try #require(life.head.groups.values.firstIndex { $0.snapshot != nil })
+        let place = try require(life.head.groups.values.firstIndex { $0.snapshot != nil })
         let group = life.head.groups.keys[place]
-        let index = try #require(life.head.groups.values[place].snapshot?.index)
+        let index = try require(life.head.groups.values[place].snapshot?.index)
         var disk = life.disk
         disk.replace(.snapshot(group, index), with: nil)
         let recovery = try recover(disk, life)
-        #expect(complaint(recovery, life, groups: [group]) == nil)
+        expectNil(complaint(recovery, life, groups: [group]))
         let quarantine = recovery.groups.first { $0.group == group }?.quarantine
-        #expect(quarantine?.file == .snapshot(group, index))
+        expect(quarantine?.file, equals: .snapshot(group, index))
     }
 
     @Test(
@@ -169,10 +170,10 @@ struct DamageTests {
             var disk = life.disk
             disk.replace(.segment(link.sequence), with: nil)
             let recovery = try recover(disk, life)
-            #expect(complaint(recovery, life) == nil)
-            #expect(!recovery.mayHaveLostGroups)
+            expectNil(complaint(recovery, life))
+            expect(!recovery.mayHaveLostGroups)
             for found in recovery.report.quarantined {
-                #expect(found.quarantine.file == .segment(link.sequence))
+                expect(found.quarantine.file, equals: .segment(link.sequence))
             }
         }
     }
@@ -182,7 +183,7 @@ struct DamageTests {
         arguments: 0..<20 as Range<UInt64>)
     func missesNewest(seed: UInt64) throws {
         let life = try finishedLife(seed)
-        let newest = try #require(try life.chain().last)
+        let newest = try require(try life.chain().last)
         let file = JournalFile.segment(newest.sequence)
         var without = life.disk
         without.replace(file, with: nil)
@@ -196,13 +197,13 @@ struct DamageTests {
         partlyReadable.hasReadableBeginnings = true
         for disk in [without, empty, blank, unreadable, partlyReadable] {
             let recovery = try recover(disk, life)
-            #expect(recovery.mayHaveLostGroups)
-            #expect(recovery.groups.allSatisfy { $0.quarantine?.file == file })
-            #expect(recovery.report.damages.map(\.file) == [file])
-            #expect(complaint(recovery, life) == nil)
+            expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.allSatisfy { $0.quarantine?.file == file })
+            expect(recovery.report.damages.map(\.file), equals: [file])
+            expectNil(complaint(recovery, life))
         }
         let nothing = try recover(empty, life)
-        #expect(nothing.groups.isEmpty)
+        expect(nothing.groups.isEmpty)
     }
 
     @Test("an unreadable segment quarantines whom it may hold", arguments: 0..<20 as Range<UInt64>)
@@ -212,15 +213,15 @@ struct DamageTests {
             var disk = life.disk
             disk.unreadable = [.segment(link.sequence)]
             let recovery = try recover(disk, life)
-            #expect(complaint(recovery, life) == nil)
-            #expect(
-                recovery.report.damages
-                    == [
-                        Quarantine(
-                            file: .segment(link.sequence),
-                            what: "read segment-\(hexadecimal(link.sequence, digitCount: 16)).log "
-                                + "failed with error 5")
-                    ])
+            expectNil(complaint(recovery, life))
+            expect(
+                recovery.report.damages,
+                equals: [
+                    Quarantine(
+                        file: .segment(link.sequence),
+                        what: "read segment-\(hexadecimal(link.sequence, digitCount: 16)).log "
+                            + "failed with error 5")
+                ])
         }
     }
 
@@ -235,7 +236,7 @@ struct DamageTests {
             others += 20
         }
         let chain = try life.chain()
-        try #require(chain.count > 1)
+        try require(chain.count > 1)
         // What is older is not needed any more.
         var withGap = life.disk
         withGap.replace(.segment(chain[chain.count - 2].sequence), with: nil)
@@ -247,7 +248,7 @@ struct DamageTests {
                 disk.hasReadableBeginnings = true
                 let found = try recover(disk, life)
                 // With all that its journal will do with the files.
-                #expect("\(found)" == "\(expected)", "\(file)")
+                expect("\(found)", equals: "\(expected)", "\(file)")
             }
         }
     }
@@ -272,11 +273,11 @@ struct DamageTests {
         let found = try Journal.recover(
             from: disk, settings: life.journal.settings, mustHaveHead: true, bootID: 77, seed: 1,
             now: Moment(boot: .zero, wallMilliseconds: 0))
-        #expect("\(found)" == "\(expected)")
+        expect("\(found)", equals: "\(expected)")
         let chain = try life.chain()
-        #expect(chain.count > 1)
+        expect(chain.count, above: 1)
         for link in chain {
-            #expect(disk.readCounts[.segment(link.sequence)] == 1)
+            expect(disk.readCounts[.segment(link.sequence)], equals: 1)
         }
     }
 
@@ -302,8 +303,8 @@ struct DamageTests {
         let disk = CountingDisk(memory)
         let found = try Journal.recover(
             from: disk, settings: settings, mustHaveHead: true, bootID: 1, seed: 1, now: now)
-        #expect(found.groups.first?.entries.count == 1)
-        #expect(disk.readCounts[.segment(1)] == 1)
+        expect(found.groups.first?.entries.count, equals: 1)
+        expect(disk.readCounts[.segment(1)], equals: 1)
     }
 
     @Test("without an intact head no group is trusted: newer segments may be gone")
@@ -324,9 +325,9 @@ struct DamageTests {
         disks.append(disk)
         for disk in disks {
             let recovery = try recover(disk, life)
-            #expect(recovery.mayHaveLostGroups)
-            #expect(recovery.groups.count == life.head.groups.count)
-            #expect(recovery.groups.allSatisfy { $0.quarantine?.file == .head })
+            expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.count, equals: life.head.groups.count)
+            expect(recovery.groups.allSatisfy { $0.quarantine?.file == .head })
         }
     }
 

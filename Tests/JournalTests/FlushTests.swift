@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Primitives
 import Testing
@@ -17,12 +18,12 @@ struct FlushTests {
         journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
         var requests: [DiskRequest] = []
         _ = journal.flushMakingFiles(now: now, into: &requests)
-        #expect(!journal.isOpen)
+        expect(!journal.isOpen)
         while !requests.isEmpty {
             requests.removeFirst()
             journal.completed(into: &requests)
         }
-        #expect(journal.isOpen)
+        expect(journal.isOpen)
         return journal
     }
 
@@ -44,21 +45,21 @@ struct FlushTests {
         var journal = try open(.periodic)
         var requests: [DiskRequest] = []
         journal.append(entry(1, .command))
-        #expect(journal.flushMakingFiles(now: now, into: &requests) == 2)
-        #expect(isSynced(requests.first) == false)
-        #expect(!journal.canFlush)
+        expect(journal.flushMakingFiles(now: now, into: &requests), equals: 2)
+        expect(isSynced(requests.first), equals: false)
+        expect(!journal.canFlush)
         requests.removeAll()
         journal.completed(into: &requests)
-        #expect(journal.durableBatch == 2)
+        expect(journal.durableBatch, equals: 2)
 
         var later = now
         later.boot = now.boot.advanced(milliseconds: 999)
         journal.tick(now: later, into: &requests)
-        #expect(requests.isEmpty)
+        expect(requests.isEmpty)
         later.boot = now.boot.advanced(milliseconds: 1000)
         journal.tick(now: later, into: &requests)
         journal.tick(now: later, into: &requests)
-        #expect(requests == [.sync(segment: 1)])
+        expect(requests, equals: [.sync(segment: 1)])
     }
 
     @Test("in periodic mode 4 MiB are synced before the second is over")
@@ -77,7 +78,7 @@ struct FlushTests {
                 journal.completed(into: &requests)
             }
         }
-        #expect(syncedAfter == [3, 6])
+        expect(syncedAfter, equals: [3, 6])
     }
 
     @Test("in periodic mode a promise is synced at once")
@@ -97,7 +98,7 @@ struct FlushTests {
             journal.completed(into: &requests)
             journal.append(promise)
             _ = journal.flushMakingFiles(now: now, into: &requests)
-            #expect(isSynced(requests.first) == true, "\(promise)")
+            expect(isSynced(requests.first), equals: true, "\(promise)")
         }
     }
 
@@ -120,11 +121,11 @@ struct FlushTests {
             var later = now
             later.boot = now.boot.advanced(milliseconds: 9_999)
             journal.tick(now: later, into: &requests)
-            #expect(requests.isEmpty)
+            expect(requests.isEmpty)
             later.boot = now.boot.advanced(milliseconds: 10_000)
             journal.tick(now: later, into: &requests)
             journal.tick(now: later, into: &requests)
-            #expect(requests == (spare.map { [.createSegment($0, byteCount: 8192)] } ?? []))
+            expect(requests, equals: (spare.map { [.createSegment($0, byteCount: 8192)] } ?? []))
         }
     }
 
@@ -148,7 +149,7 @@ struct FlushTests {
                 journal.append(entry(index, .command, byteCount: 5000))
                 flush()
             }
-            #expect(journal.fileCount == 11)
+            expect(journal.fileCount, equals: 11)
             journal.append(
                 .snapshot(
                     group,
@@ -157,19 +158,19 @@ struct FlushTests {
                         configuration: Configuration(voters: []),
                         stamp: 0)))
             flush()
-            #expect(journal.fileCount == 6)
+            expect(journal.fileCount, equals: 6)
             if isGivenBack {
                 journal.giveBackSpares(into: &requests)
                 disk.carryOut(&requests, of: &journal)
-                #expect(journal.fileCount == 3)
+                expect(journal.fileCount, equals: 3)
             }
             made = 0
             for index in 11...15 as ClosedRange<UInt64> {
                 journal.append(entry(index, .command, byteCount: 5000))
                 flush()
             }
-            #expect(made == (isGivenBack ? 3 : 0))
-            #expect(disk.contents.count == journal.fileCount + 1)
+            expect(made, equals: (isGivenBack ? 3 : 0))
+            expect(disk.contents.count, equals: journal.fileCount + 1)
         }
     }
 
@@ -179,7 +180,7 @@ struct FlushTests {
         var requests: [DiskRequest] = []
         journal.append(entry(1, .command, byteCount: 5000))
         _ = journal.flushMakingFiles(now: now, into: &requests)
-        #expect(requests.last == .createSegment(2, byteCount: 8192))
+        expect(requests.last, equals: .createSegment(2, byteCount: 8192))
     }
 
     @Test("an entry larger than a segment gets a file of its own size")
@@ -188,8 +189,8 @@ struct FlushTests {
         var requests: [DiskRequest] = []
         journal.append(entry(1, .command, byteCount: 20_000))
         _ = journal.flushMakingFiles(now: now, into: &requests)
-        #expect(requests.first == .createSegment(2, byteCount: 20_480))
-        #expect(isSynced(requests.dropFirst().first) == true)
+        expect(requests.first, equals: .createSegment(2, byteCount: 20_480))
+        expect(isSynced(requests.dropFirst().first), equals: true)
     }
 
     @Test("log bytes of a group are counted from its last snapshot on")
@@ -198,7 +199,7 @@ struct FlushTests {
         var requests: [DiskRequest] = []
         for index in 1...4 as ClosedRange<UInt64> { journal.append(entry(index, .command)) }
         _ = journal.flushMakingFiles(now: now, into: &requests)
-        #expect(journal.logByteCount(of: group) == 4 * 54)
+        expect(journal.logByteCount(of: group), equals: 4 * 54)
         requests.removeAll()
         journal.completed(into: &requests)
         journal.append(
@@ -208,6 +209,6 @@ struct FlushTests {
                     index: LogIndex(3), term: Term(1), configuration: Configuration(voters: []),
                     stamp: 0)))
         _ = journal.flushMakingFiles(now: now, into: &requests)
-        #expect(journal.logByteCount(of: group) == 54)
+        expect(journal.logByteCount(of: group), equals: 54)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Primitives
 import Testing
@@ -19,7 +20,7 @@ struct FullDiskTests {
         journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
         _ = journal.flushMakingFiles(now: now, into: &requests)
         complete()
-        #expect(journal.isOpen)
+        expect(journal.isOpen)
     }
 
     private mutating func complete() {
@@ -59,8 +60,8 @@ struct FullDiskTests {
     /// Fills more than a quarter of the segment, and has no room for the next.
     private mutating func fill(byteCount: Int = 2500) {
         append(byteCount: byteCount)
-        #expect(journal.flush(now: now, into: &requests) != nil)
-        #expect(requests.last == .createSegment(2, byteCount: 8192))
+        expect(journal.flush(now: now, into: &requests) != nil)
+        expect(requests.last, equals: .createSegment(2, byteCount: 8192))
         complete()
         journal.segmentRefused(now: now)
     }
@@ -68,69 +69,69 @@ struct FullDiskTests {
     @Test("is full until the file that it asks for again is there")
     mutating func asksAgain() {
         fill()
-        #expect(journal.isFull)
+        expect(journal.isFull)
         advance(milliseconds: 199)
-        #expect(requests.isEmpty)
+        expect(requests.isEmpty)
         advance(milliseconds: 1)
-        #expect(requests == [.createSegment(2, byteCount: 8192)])
+        expect(requests, equals: [.createSegment(2, byteCount: 8192)])
         advance(milliseconds: 1000)
-        #expect(requests.count == 1, "one at a time")
+        expect(requests.count, equals: 1, "one at a time")
         complete()
-        #expect(journal.isFull)
+        expect(journal.isFull)
         journal.segmentMade()
-        #expect(!journal.isFull)
+        expect(!journal.isFull)
     }
 
     @Test("writes on into its reserve, and keeps what doesn't fit until there is a file")
     mutating func reserve() {
         fillHalf()
-        #expect(journal.hasRoomForEntries)
+        expect(journal.hasRoomForEntries)
         append(byteCount: 1700)
-        #expect(journal.flush(now: now, into: &requests) == 3)
+        expect(journal.flush(now: now, into: &requests), equals: 3)
         complete()
-        #expect(!journal.hasRoomForEntries, "a quarter is left to votes")
+        expect(!journal.hasRoomForEntries, "a quarter is left to votes")
         journal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
-        #expect(journal.flush(now: now, into: &requests) == 4)
+        expect(journal.flush(now: now, into: &requests), equals: 4)
         complete()
 
         append(byteCount: 3000)
-        #expect(journal.flush(now: now, into: &requests) == nil)
-        #expect(journal.awaitsRoom)
-        #expect(!journal.canFlush)
-        #expect(requests.isEmpty, "nothing is written to a file that isn't there")
+        expectNil(journal.flush(now: now, into: &requests))
+        expect(journal.awaitsRoom)
+        expect(!journal.canFlush)
+        expect(requests.isEmpty, "nothing is written to a file that isn't there")
         advance(milliseconds: 200)
         complete()
         journal.segmentMade()
-        #expect(journal.canFlush)
-        #expect(journal.flush(now: now, into: &requests) == 5)
-        #expect(requests.contains { if case .write = $0 { true } else { false } })
+        expect(journal.canFlush)
+        expect(journal.flush(now: now, into: &requests), equals: 5)
+        expect(requests.contains { if case .write = $0 { true } else { false } })
     }
 
     @Test("asks for no more than what waits needs, and then for a whole segment again")
     mutating func makeshift() {
         fillHalf()
         append(byteCount: 2000)
-        #expect(journal.flush(now: now, into: &requests) == 3)
+        expect(journal.flush(now: now, into: &requests), equals: 3)
         complete()
         append(byteCount: 2500)
-        #expect(journal.flush(now: now, into: &requests) == nil)
-        #expect(!journal.hasRoomForEntries)
+        expectNil(journal.flush(now: now, into: &requests))
+        expect(!journal.hasRoomForEntries)
         advance(milliseconds: 200)
         let byteCount = journal.makeshiftByteCount
-        #expect((2500..<8192).contains(byteCount))
-        #expect(requests == [.createSegment(2, byteCount: byteCount)])
+        expect((2500..<8192).contains(byteCount))
+        expect(requests, equals: [.createSegment(2, byteCount: byteCount)])
         // What comes meanwhile must fit as well.
         journal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
         complete()
         journal.segmentMade()
-        #expect(journal.isFull, "there is no whole one")
-        #expect(journal.flush(now: now, into: &requests) == 4)
-        #expect(requests.contains(.createSegment(3, byteCount: 8192)))
+        expect(journal.isFull, "there is no whole one")
+        expect(journal.flush(now: now, into: &requests), equals: 4)
+        expect(requests.contains(.createSegment(3, byteCount: 8192)))
         complete()
-        #expect(journal.durableBatch == 4)
-        #expect(journal.lacksRoom)
+        expect(journal.durableBatch, equals: 4)
+        expect(journal.lacksRoom)
         journal.segmentMade()
-        #expect(!journal.isFull && !journal.lacksRoom)
+        expect(!journal.isFull && !journal.lacksRoom)
     }
 
     @Test(
@@ -149,7 +150,7 @@ struct FullDiskTests {
             while let request = requests.first {
                 if case .createSegment = request { isMaking = true }
                 if case .write(let segment, _, _, _) = request {
-                    #expect(segment >= last)
+                    expect(segment, atLeast: last)
                     last = segment
                 }
                 requests.removeFirst()
@@ -163,17 +164,17 @@ struct FullDiskTests {
                 journal.segmentRefused(now: now)
             }
         }
-        #expect(last > 5)
+        expect(last, above: 5)
     }
 
     @Test("entries that are taken in and not written count")
     mutating func openBatch() {
         fill()
-        #expect(journal.isFull && !journal.lacksRoom)
+        expect(journal.isFull && !journal.lacksRoom)
         append(byteCount: 1500)
-        #expect(journal.lacksRoom && journal.hasRoomForEntries)
+        expect(journal.lacksRoom && journal.hasRoomForEntries)
         append(byteCount: 2000)
-        #expect(journal.lacksRoom && !journal.hasRoomForEntries)
+        expect(journal.lacksRoom && !journal.hasRoomForEntries)
     }
 
     @Test("does without a new file when an old one gets free")
@@ -186,48 +187,48 @@ struct FullDiskTests {
         while !requests.contains(.createSegment(3, byteCount: 8192)) {
             complete()
             append(byteCount: 1000)
-            #expect(journal.flush(now: now, into: &requests) != nil)
+            expect(journal.flush(now: now, into: &requests) != nil)
         }
         complete()
         journal.segmentRefused(now: now)
-        #expect(journal.isFull)
+        expect(journal.isFull)
         journal.append(snapshot())
-        #expect(journal.flush(now: now, into: &requests) != nil)
+        expect(journal.flush(now: now, into: &requests) != nil)
         complete()
-        #expect(!journal.isFull)
+        expect(!journal.isFull)
         advance(milliseconds: 1000)
-        #expect(requests.isEmpty)
+        expect(requests.isEmpty)
     }
 
     @Test("a batch larger than a segment gets a file of its own, though an older one is free")
     mutating func larger() {
         fillHalf()
         append(byteCount: 2000)
-        #expect(journal.flush(now: now, into: &requests) == 3)
+        expect(journal.flush(now: now, into: &requests), equals: 3)
         complete()
         append(byteCount: 2500)
         journal.append(snapshot())
-        #expect(journal.flush(now: now, into: &requests) == nil)
+        expectNil(journal.flush(now: now, into: &requests))
         advance(milliseconds: 200)
         complete()
         journal.segmentMade()
-        #expect(journal.isFull)
-        #expect(journal.flush(now: now, into: &requests) == 4)
+        expect(journal.isFull)
+        expect(journal.flush(now: now, into: &requests), equals: 4)
         // The first segment is free, while a new one is on its way that there is no room for.
         complete()
-        #expect(!journal.isFull)
+        expect(!journal.isFull)
         append(byteCount: 9000)
-        #expect(journal.flush(now: now, into: &requests) == nil)
+        expectNil(journal.flush(now: now, into: &requests))
         journal.segmentRefused(now: now)
-        #expect(journal.isFull && journal.lacksRoom)
+        expect(journal.isFull && journal.lacksRoom)
         advance(milliseconds: 200)
         let isAskedFor = requests.contains { request in
             if case .createSegment(_, journal.makeshiftByteCount) = request { true } else { false }
         }
-        #expect(isAskedFor)
+        expect(isAskedFor)
         complete()
         journal.segmentMade()
-        #expect(journal.flush(now: now, into: &requests) == 5)
+        expect(journal.flush(now: now, into: &requests), equals: 5)
     }
 
     @Test("a batch counts only once there was room for the head that names its segment")
@@ -236,7 +237,7 @@ struct FullDiskTests {
         _ = journal.flushMakingFiles(now: now, into: &requests)
         append(byteCount: 7000)
         complete()
-        let batch = try #require(journal.flushMakingFiles(now: now, into: &requests))
+        let batch = try require(journal.flushMakingFiles(now: now, into: &requests))
         while let request = requests.first, !isHead(request) {
             requests.removeFirst()
             journal.completed(into: &requests)
@@ -245,16 +246,16 @@ struct FullDiskTests {
         journal.headRefused(now: now)
         // What was asked for behind it is done.
         complete()
-        #expect(journal.isFull)
-        #expect(journal.durableBatch < batch)
-        #expect(!journal.canFlush)
+        expect(journal.isFull)
+        expect(journal.durableBatch, below: batch)
+        expect(!journal.canFlush)
         advance(milliseconds: 200)
-        #expect(requests == [head])
-        #expect(journal.isFull)
+        expect(requests, equals: [head])
+        expect(journal.isFull)
         complete()
-        #expect(!journal.isFull)
-        #expect(journal.durableBatch == batch)
-        #expect(journal.canFlush)
+        expect(!journal.isFull)
+        expect(journal.durableBatch, equals: batch)
+        expect(journal.canFlush)
     }
 
     @Test(
@@ -266,8 +267,8 @@ struct FullDiskTests {
                 from: disk, settings: JournalSettings(segmentByteCount: 1 << 20), bootID: 1,
                 seed: start, now: now)
             var (journal, now, requests) = (recovery.journal, now, [DiskRequest]())
-            #expect(recovery.groups.map(\.group) == (start == 0 ? [] : [group]))
-            #expect(recovery.report.damages.isEmpty)
+            expect(recovery.groups.map(\.group), equals: (start == 0 ? [] : [group]))
+            expect(recovery.report.damages.isEmpty)
             if start == 0 {
                 journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
             }
@@ -302,7 +303,7 @@ struct FullDiskTests {
                 journal.tick(now: now, into: &requests)
             }
             let isOpen = journal.isOpen
-            #expect(isOpen || isKilled && hasSegment, "start \(start)")
+            expect(isOpen || isKilled && hasSegment, "start \(start)")
         }
     }
 

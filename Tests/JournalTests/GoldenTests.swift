@@ -1,4 +1,5 @@
 @testable import Journal
+import Expectations
 import Primitives
 import Testing
 
@@ -63,9 +64,9 @@ struct GoldenTests {
     @Test("a segment's header, its checkpoint and its first batch")
     func beginning() throws {
         let first = try writes([[]])[0]
-        #expect(first.0 == 0)
-        #expect(hexadecimal(first.1[..<80]) == GoldenBytes.segmentHeader)
-        #expect(hexadecimal(first.1[80...]) == GoldenBytes.emptyBatch)
+        expect(first.0, equals: 0)
+        expect(hexadecimal(first.1[..<80]), equals: GoldenBytes.segmentHeader)
+        expect(hexadecimal(first.1[80...]), equals: GoldenBytes.emptyBatch)
     }
 
     @Test("a header of format 1 is read")
@@ -80,14 +81,14 @@ struct GoldenTests {
             Issue.record("it is not")
             return
         }
-        #expect(header.sequence == 1)
-        #expect(header.segmentByteCount == 4096)
+        expect(header.sequence, equals: 1)
+        expect(header.segmentByteCount, equals: 4096)
     }
 
     @Test("a journal's head")
     func head() {
         let bytes = JournalHead(journalID: 0x0102_0304_0506_0708, sequence: 9).encode()
-        #expect(hexadecimal(bytes) == GoldenBytes.head)
+        expect(hexadecimal(bytes), equals: GoldenBytes.head)
     }
 
     @Test("every kind of record")
@@ -110,7 +111,7 @@ struct GoldenTests {
             .lostGroupsSettled,
         ]
         let found = try records.map(recordBytes)
-        #expect(found == GoldenBytes.records)
+        expect(found, equals: GoldenBytes.records)
     }
 
     @Test("a checkpoint with everything in it, and an entry that is copied forward")
@@ -152,7 +153,7 @@ struct GoldenTests {
             }
             if journal.segmentCount <= 3, index > 3 { break }
         }
-        #expect(hexadecimal(found[168..<525]) == GoldenBytes.checkpoint)
+        expect(hexadecimal(found[168..<525]), equals: GoldenBytes.checkpoint)
     }
 
     @Test(
@@ -162,7 +163,7 @@ struct GoldenTests {
             "snapshot-00000003-0000000000000010.part", "suspect",
         ])
     func names(name: String) {
-        #expect(JournalFile(name: name)?.name == name)
+        expect(JournalFile(name: name)?.name, equals: name)
     }
 
     @Test(
@@ -174,6 +175,6 @@ struct GoldenTests {
             "segment-+0000000000000ff.log",
         ])
     func foreignNames(name: String) {
-        #expect(JournalFile(name: name) == nil)
+        expectNil(JournalFile(name: name))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -19,18 +20,18 @@ import Testing
         var log = LiveLog(heldByteCount: 1000)
         for index: UInt64 in 1...3 { log.append(entry(index, byteCount: 100), segment: 1) }
         for index: UInt64 in 4...6 { log.append(entry(index, byteCount: 100), segment: 2) }
-        #expect(carried(log, from: 1) == [1, 2, 3])
-        #expect(carried(log, from: 2) == [4, 5, 6])
+        expect(carried(log, from: 1), equals: [1, 2, 3])
+        expect(carried(log, from: 2), equals: [4, 5, 6])
         for index: UInt64 in 7...8 { log.append(entry(index, byteCount: 100), segment: 2) }
-        #expect(log.isPinning(1) && carried(log, from: 1) == [])
-        #expect(!log.isPinning(2) && carried(log, from: 2) == [4, 5, 6, 7, 8])
+        expect(log.isPinning(1) && carried(log, from: 1) == [])
+        expect(!log.isPinning(2) && carried(log, from: 2) == [4, 5, 6, 7, 8])
     }
 
     @Test("of a run that was too long are what a snapshot has left of it") func compacted() {
         var log = LiveLog(heldByteCount: 1000)
         for index: UInt64 in 1...100 { log.append(entry(index, byteCount: 100), segment: 1) }
-        #expect(log.isPinning(1) && carried(log, from: 1) == [])
+        expect(log.isPinning(1) && carried(log, from: 1) == [])
         log.apply(.compact(through: LogIndex(97)), segment: 2)
-        #expect(!log.isPinning(1) && carried(log, from: 1) == [98, 99, 100])
+        expect(!log.isPinning(1) && carried(log, from: 1) == [98, 99, 100])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -14,21 +15,21 @@ import Testing
             for (group, model) in life.head.groups where model.quarantine == nil {
                 var rest = model.entries[...]
                 while let first = rest.first {
-                    var page = try #require(life.journal.page(of: group, holding: first.index))
+                    var page = try require(life.journal.page(of: group, holding: first.index))
                     page.first = first.index
                     let expected = Array(rest.prefix(page.last - page.first + 1))
                     let file = try life.disk.read(.segment(page.range.segment))
                     var bytes = Array(file[page.range.bytes])
-                    #expect(page.entries(of: group, in: bytes) == expected)
+                    expect(page.entries(of: group, in: bytes), equals: expected)
 
                     bytes[generator.below(bytes.count)] ^= 1 << generator.below(8)
-                    #expect([nil, expected].contains(page.entries(of: group, in: bytes)))
+                    expect([nil, expected].contains(page.entries(of: group, in: bytes)))
                     rest.removeFirst(expected.count)
                     pageCount += 1
                 }
             }
         }
-        #expect(pageCount > 40)
+        expect(pageCount, above: 40)
     }
 
     @Test("never reaches into a batch that is not written yet") func unwritten() throws {
@@ -40,11 +41,11 @@ import Testing
                     let ranges = model.entries.compactMap {
                         life.journal.page(of: group, holding: $0.index)?.range
                     }
-                    #expect(
+                    expect(
                         !ranges.contains { $0.segment == segment && $0.bytes.upperBound > offset })
                 }
             }
         }
-        #expect(life.statistics.carried > 0)
+        expect(life.statistics.carried, above: 0)
     }
 }

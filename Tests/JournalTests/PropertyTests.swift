@@ -1,4 +1,5 @@
 @testable import Journal
+import Expectations
 import Primitives
 import Testing
 
@@ -33,8 +34,8 @@ struct PropertyTests {
         options.crashPercent = 1
         var life = try JournalLife(seed: seed, options: options)
         try life.run(stepCount: 3000)
-        #expect(life.statistics.recycled > 0)
-        #expect(life.statistics.largestSegmentCount < 60)
+        expect(life.statistics.recycled, above: 0)
+        expect(life.statistics.largestSegmentCount, below: 60)
     }
 
     @Test("the lives reach what they are there to test")
@@ -47,14 +48,14 @@ struct PropertyTests {
             try life.run(stepCount: 2000)
             total.add(life.statistics)
         }
-        #expect(total.crashes > 0)
-        #expect(total.cuts > 0)
-        #expect(total.lostBatches > 0)
-        #expect(total.amnesias > 0)
-        #expect(total.recycled > 0)
-        #expect(total.removed > 0)
-        #expect(total.carried > 0)
-        #expect(total.snapshots > 0)
+        expect(total.crashes, above: 0)
+        expect(total.cuts, above: 0)
+        expect(total.lostBatches, above: 0)
+        expect(total.amnesias, above: 0)
+        expect(total.recycled, above: 0)
+        expect(total.removed, above: 0)
+        expect(total.carried, above: 0)
+        expect(total.snapshots, above: 0)
     }
 
     @Test("a vote that a checkpoint leaves out is missed")
@@ -67,11 +68,11 @@ struct PropertyTests {
             do {
                 try life.run(stepCount: 1500)
             } catch let failure as JournalLife.Failure {
-                #expect(failure.description.contains("vote: nil"))
+                expect(failure.description.contains("vote: nil"))
                 found += 1
             }
         }
-        #expect(found > 10)
+        expect(found, above: 10)
     }
 
     private func damagedOptions(_ seed: UInt64) -> JournalLife.Options {
@@ -99,12 +100,12 @@ struct PropertyTests {
             try life.run(stepCount: 1000)
             total.add(life.statistics)
         }
-        #expect(total.harms > 100)
-        #expect(total.quarantines > 100)
-        #expect(total.soundAfterHarm > 100)
-        #expect(total.lostGroups > 20)
-        #expect(total.recreated > 20)
-        #expect(total.removed > 0)
+        expect(total.harms, above: 100)
+        expect(total.quarantines, above: 100)
+        expect(total.soundAfterHarm, above: 100)
+        expect(total.lostGroups, above: 20)
+        expect(total.recreated, above: 20)
+        expect(total.removed, above: 0)
     }
 
     @Test("rot that is taken for an interrupted write is missed")
@@ -120,7 +121,7 @@ struct PropertyTests {
                 found += 1
             }
         }
-        #expect(found > 10)
+        expect(found, above: 10)
     }
 
     @Test("a truncation that a checkpoint forgets is missed")
@@ -133,11 +134,11 @@ struct PropertyTests {
             do {
                 try life.run(stepCount: 1500)
             } catch let failure as JournalLife.Failure {
-                #expect(failure.description.contains("with a log up to"))
+                expect(failure.description.contains("with a log up to"))
                 found += 1
             }
         }
-        #expect(found > 10)
+        expect(found, above: 10)
     }
 
     @Test("nothing useless is left behind after a restart", arguments: 0..<20 as Range<UInt64>)
@@ -153,9 +154,9 @@ struct PropertyTests {
         let snapshots = life.disk.contents.keys.filter {
             if case .snapshot = $0 { true } else { false }
         }
-        #expect(snapshots == expected)
-        #expect(life.disk.contents.count - snapshots.count == life.journal.fileCount + 1)
-        #expect(life.disk.contents[.head] != nil)
+        expect(snapshots, equals: expected)
+        expect(life.disk.contents.count - snapshots.count, equals: life.journal.fileCount + 1)
+        expect(life.disk.contents[.head] != nil)
     }
 
     @Test(
@@ -169,9 +170,9 @@ struct PropertyTests {
         try life.run(stepCount: 500)
         try life.stopCleanly()
         try life.crash(powerCut: true)
-        #expect(life.statistics.amnesias == 0)
+        expect(life.statistics.amnesias, equals: 0)
         try life.run(stepCount: 300)
         try life.crash(powerCut: true)
-        #expect(life.statistics.amnesias == (durability == .periodic ? 1 : 0))
+        expect(life.statistics.amnesias, equals: (durability == .periodic ? 1 : 0))
     }
 }

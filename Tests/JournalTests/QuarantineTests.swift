@@ -1,4 +1,5 @@
 @testable import Journal
+import Expectations
 import Primitives
 import Testing
 
@@ -82,17 +83,17 @@ struct QuarantineTests {
         flush()
         journal.append(.quarantined(first, reason))
         flush()
-        #expect(journal.quarantine(of: first) == reason)
-        #expect(journal.logByteCount(of: first) == 0)
+        expect(journal.quarantine(of: first), equals: reason)
+        expect(journal.logByteCount(of: first), equals: 0)
         for _ in 0..<3 {
             fillSegments(4)
-            #expect(journal.segmentCount <= 3)
+            expect(journal.segmentCount, atMost: 3)
             let recovery = try restart()
-            #expect(quarantine(recovery, first) == reason)
-            #expect(quarantine(recovery, second) == nil)
-            #expect(recovery.groups[0].replica == ReplicaID(1))
-            #expect(recovery.groups[0].entries.isEmpty)
-            #expect(recovery.report.damageLines.isEmpty)
+            expect(quarantine(recovery, first), equals: reason)
+            expectNil(quarantine(recovery, second))
+            expect(recovery.groups[0].replica, equals: ReplicaID(1))
+            expect(recovery.groups[0].entries.isEmpty)
+            expect(recovery.report.damageLines.isEmpty)
             // What comes late for it doesn't count.
             append(to: first)
             flush()
@@ -103,9 +104,9 @@ struct QuarantineTests {
         append(to: first)
         flush()
         let recovery = try restart()
-        #expect(quarantine(recovery, first) == nil)
-        #expect(recovery.groups[0].replica == ReplicaID(9))
-        #expect(recovery.groups[0].entries.count == 1)
+        expectNil(quarantine(recovery, first))
+        expect(recovery.groups[0].replica, equals: ReplicaID(9))
+        expect(recovery.groups[0].entries.count, equals: 1)
     }
 
     /// Zeroes the header of the batch that was written before the last one.
@@ -127,9 +128,9 @@ struct QuarantineTests {
         loseLastButOneBatch()
         for _ in 0..<3 {
             let recovery = try restart()
-            #expect(recovery.groups.map(\.replica) == [.unknown, .unknown])
-            #expect(quarantine(recovery, second)?.file == .segment(1))
-            #expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.map(\.replica), equals: [.unknown, .unknown])
+            expect(quarantine(recovery, second)?.file, equals: .segment(1))
+            expect(recovery.mayHaveLostGroups)
         }
     }
 
@@ -146,13 +147,13 @@ struct QuarantineTests {
         loseLastButOneBatch()
         for _ in 0..<3 {
             let recovery = try restart()
-            #expect(quarantine(recovery, first)?.file == .segment(1))
-            #expect(quarantine(recovery, second) == nil)
+            expect(quarantine(recovery, first)?.file, equals: .segment(1))
+            expectNil(quarantine(recovery, second))
             // The damage may have held the end of replica 1, and the beginning of another one.
-            #expect(recovery.groups.map(\.replica) == [.unknown, ReplicaID(5)])
-            #expect(recovery.groups[1].entries.count == Int(indexes[2]))
-            #expect(recovery.report.damages.map(\.file) == [.segment(1)])
-            #expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.map(\.replica), equals: [.unknown, ReplicaID(5)])
+            expect(recovery.groups[1].entries.count, equals: Int(indexes[2]))
+            expect(recovery.report.damages.map(\.file), equals: [.segment(1)])
+            expect(recovery.mayHaveLostGroups)
             append(to: second)
             flush()
         }
@@ -168,10 +169,10 @@ struct QuarantineTests {
         loseLastButOneBatch()
         for _ in 0..<3 {
             let recovery = try restart()
-            #expect(recovery.groups.map(\.group) == [first, second, third])
-            #expect(recovery.groups[2].replica == .unknown)
-            #expect(recovery.groups.allSatisfy { $0.quarantine?.file == .segment(1) })
-            #expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.map(\.group), equals: [first, second, third])
+            expect(recovery.groups[2].replica, equals: .unknown)
+            expect(recovery.groups.allSatisfy { $0.quarantine?.file == .segment(1) })
+            expect(recovery.mayHaveLostGroups)
             flush()
         }
     }
@@ -185,7 +186,7 @@ struct QuarantineTests {
         flush()
         loseLastButOneBatch()
         var recovery = try restart()
-        #expect(recovery.mayHaveLostGroups)
+        expect(recovery.mayHaveLostGroups)
         flush()
         for group in [first, second] {
             journal.append(.groupRemoved(group))
@@ -195,14 +196,14 @@ struct QuarantineTests {
         for _ in 0..<2 {
             fillSegments(4)
             recovery = try restart()
-            #expect(recovery.mayHaveLostGroups)
+            expect(recovery.mayHaveLostGroups)
         }
         journal.append(.lostGroupsSettled)
         flush()
         for _ in 0..<2 {
             recovery = try restart()
-            #expect(!recovery.mayHaveLostGroups)
-            #expect(!recovery.journal.mayHaveLostGroups)
+            expect(!recovery.mayHaveLostGroups)
+            expect(!recovery.journal.mayHaveLostGroups)
             fillSegments(4)
         }
     }
@@ -218,7 +219,7 @@ struct QuarantineTests {
         disk.condemned = [.segment(1)]
         flush()
         fillSegments(4)
-        #expect(disk.contents[.segment(1)] == nil)
+        expectNil(disk.contents[.segment(1)])
     }
 
     @Test("a log that was longer than the segments have room for is compacted and read")
@@ -227,7 +228,7 @@ struct QuarantineTests {
             append(to: first, byteCount: 40)
             if indexes[1] % 20 == 0 { flush() }
         }
-        #expect(journal.segmentCount > 3)
+        expect(journal.segmentCount, above: 3)
         disk.makeSnapshot(first, LogIndex(400))
         journal.append(
             .snapshot(
@@ -236,10 +237,10 @@ struct QuarantineTests {
                     index: LogIndex(400), term: Term(1), configuration: Configuration(voters: []),
                     stamp: 5)))
         flush()
-        #expect(journal.segmentCount <= 2)
+        expect(journal.segmentCount, atMost: 2)
         let recovery = try restart()
-        #expect(recovery.report.quarantined.isEmpty)
-        #expect(recovery.groups[0].snapshot?.index == LogIndex(400))
+        expect(recovery.report.quarantined.isEmpty)
+        expect(recovery.groups[0].snapshot?.index, equals: LogIndex(400))
     }
 
     @Test("what a failed sync left is forgotten once it has been written anew")
@@ -247,9 +248,9 @@ struct QuarantineTests {
         disk.replace(.suspect, with: [])
         let recovery = try Self.recover(disk, durability: .periodic)
         journal = recovery.journal
-        #expect(disk.contents[.suspect] != nil)
+        expect(disk.contents[.suspect] != nil)
         flush()
-        #expect(disk.contents[.suspect] == nil)
+        expectNil(disk.contents[.suspect])
         append(to: first)
         var requests: [DiskRequest] = []
         _ = journal.flushMakingFiles(now: Self.now, into: &requests)
@@ -259,14 +260,14 @@ struct QuarantineTests {
         disk.replace(.suspect, with: [])
         journal = try Self.recover(disk, durability: .periodic).journal
         flush()
-        #expect(disk.contents[.suspect] == nil)
+        expectNil(disk.contents[.suspect])
         let after = try Self.recover(disk, durability: .periodic)
-        #expect(after.groups.allSatisfy { $0.isAmnesiac })
+        expect(after.groups.allSatisfy { $0.isAmnesiac })
     }
 
     @Test("an explanation is cut where it is too long, between characters")
     func cutsText() {
         let long = Quarantine(what: String(repeating: "ö", count: 300) + "x")
-        #expect(long.what == String(repeating: "ö", count: 256))
+        expect(long.what, equals: String(repeating: "ö", count: 256))
     }
 }

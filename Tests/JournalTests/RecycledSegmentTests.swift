@@ -1,4 +1,5 @@
 @testable import Journal
+import Expectations
 import Primitives
 import Testing
 
@@ -69,7 +70,7 @@ struct RecycledSegmentTests {
                 {
                     let old = try disk.read(.segment(sequence))
                     guard let replaced = BatchHeader(at: offset, of: old) else { break }
-                    #expect(replaced.batchByteCount == bytes.count)
+                    expect(replaced.batchByteCount, equals: bytes.count)
                     tornCount += try tear(bytes, at: offset, of: sequence, before: before)
                 }
                 requests.removeFirst()
@@ -79,7 +80,7 @@ struct RecycledSegmentTests {
                 journal.completed(into: &requests)
             }
         }
-        #expect(tornCount > 50)
+        expect(tornCount, above: 50)
     }
 
     /// Leaves out each record alone, and each end of the batch: the worst that sectors could do.
@@ -89,7 +90,7 @@ struct RecycledSegmentTests {
         let old = try disk.read(.segment(sequence))
         var whole = old
         whole.replaceSubrange(offset..<offset + bytes.count, with: bytes)
-        let header = try #require(BatchHeader(at: offset, of: whole))
+        let header = try require(BatchHeader(at: offset, of: whole))
         let reader = BatchReader(
             bytes: whole, sequence: sequence, segmentID: header.segmentID)
         let batch = try reader.batch(at: offset, limit: whole.count, number: nil)
@@ -100,7 +101,7 @@ struct RecycledSegmentTests {
                 torn.replaceSubrange(record.offset..<end, with: old[record.offset..<end])
                 var copy = disk
                 copy.replace(.segment(sequence), with: torn)
-                #expect(JournalModel(try Self.recover(copy).groups) == before)
+                expect(JournalModel(try Self.recover(copy).groups), equals: before)
                 count += 1
             }
         }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -96,8 +97,8 @@ import Testing
             key = gap == 0 ? BlockTreeKey(key.high, key.low + 1) : BlockTreeKey(key.high + gap, 0)
             tree.set(key, to: payload.span)
         }
-        #expect(tree.count == count)
-        #expect(tree.memoryByteCount < limit)
+        expect(tree.count, equals: count)
+        expect(tree.memoryByteCount, below: limit)
     }
 
     @Test("packs small elements that come between large ones", arguments: [false, true])
@@ -110,7 +111,7 @@ import Testing
             try model.set(BlockTreeKey(high, 0), byteCount: 10)
         }
         try model.check()
-        #expect(model.tree.memoryByteCount < 40_000)
+        expect(model.tree.memoryByteCount, below: 40_000)
     }
 
     @Test("cuts off at once, and frees that after the walk that still needs it") func cut() {
@@ -119,21 +120,21 @@ import Testing
         for number in 0..<100_000 { tree.set(BlockTreeKey(UInt64(number), 0), to: payload.span) }
         tree.beginWalk()
         tree.removeFirst(99_999)
-        #expect(tree.count == 1 && tree.key(at: 0) == BlockTreeKey(99_999, 0))
-        #expect(!tree.hasCutOff && tree.freeCutOff(limit: 10) == 0)
+        expect(tree.count == 1 && tree.key(at: 0) == BlockTreeKey(99_999, 0))
+        expect(!tree.hasCutOff && tree.freeCutOff(limit: 10) == 0)
         var visited = 0
         while tree.continueWalk(byteBudget: 10_000, { _, _, _ in visited += 1 }) {}
-        #expect(visited == 100_000 && tree.hasCutOff)
-        #expect(tree.freeCutOff(limit: 10) == 10)
+        expect(visited == 100_000 && tree.hasCutOff)
+        expect(tree.freeCutOff(limit: 10), equals: 10)
         guard var cut = tree.takeCutOff() else {
             Issue.record("nothing is given away")
             return
         }
-        #expect(!tree.hasCutOff && tree.takeCutOff() == nil && tree.memoryByteCount < 10_000)
+        expect(!tree.hasCutOff && tree.takeCutOff() == nil && tree.memoryByteCount < 10_000)
         var freed = 0
         while cut.freeSome(limit: 10) == 10 { freed += 10 }
-        #expect(cut.holdsNoMemory && freed > 500)
-        #expect(tree.count == 1 && tree.key(at: 0) == BlockTreeKey(99_999, 0))
+        expect(cut.holdsNoMemory && freed > 500)
+        expect(tree.count == 1 && tree.key(at: 0) == BlockTreeKey(99_999, 0))
     }
 
     @Test("visits a large element in parts, also when it is replaced meanwhile")
@@ -148,7 +149,7 @@ import Testing
         while tree.continueWalk(
             byteBudget: 1,
             { _, byteCount, part in
-                #expect(byteCount == payload.count && part.count <= 16384)
+                expect(byteCount == payload.count && part.count <= 16384)
                 visited += [UInt8](copying: part)
             })
         {
@@ -156,7 +157,7 @@ import Testing
             if sliceCount == 10 { tree.set(key, to: [1].span) }
             if sliceCount == 20 { tree.remove(key) }
         }
-        #expect(visited == payload && sliceCount > 50)
-        #expect(tree.count == 0 && tree.holdsNoMemory)
+        expect(visited == payload && sliceCount > 50)
+        expect(tree.count == 0 && tree.holdsNoMemory)
     }
 }

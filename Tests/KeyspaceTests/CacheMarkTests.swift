@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -42,21 +43,21 @@ import Testing
         let keyspace = Self.make(.missing)
         for now in [Int64.min, 0, 100, 900] {
             let isPresent = keyspace.locate(Self.key.span, now: now).isPresent
-            #expect(!isPresent)
+            expect(!isPresent)
         }
-        #expect(keyspace.shownKeyCount == 0)
-        #expect(keyspace.deadlineCount == 0)
-        #expect(Self.token(in: keyspace) == 7)
+        expect(keyspace.shownKeyCount, equals: 0)
+        expect(keyspace.deadlineCount, equals: 0)
+        expect(Self.token(in: keyspace), equals: 7)
     }
 
     @Test("a lease outlives its value, and ends in time", arguments: Form.allCases)
     func end(form: Form) {
         var keyspace = Self.make(form)
-        #expect(keyspace.expireStep(now: 499, limit: 9) == 0)
-        #expect(Self.token(in: keyspace) == 7)
-        #expect(keyspace.expireStep(now: 500, limit: 9) == 1)
-        #expect(keyspace.keyCount == 0)
-        #expect(keyspace.deadlineCount == 0)
+        expect(keyspace.expireStep(now: 499, limit: 9), equals: 0)
+        expect(Self.token(in: keyspace), equals: 7)
+        expect(keyspace.expireStep(now: 500, limit: 9), equals: 1)
+        expect(keyspace.keyCount, equals: 0)
+        expect(keyspace.deadlineCount, equals: 0)
     }
 
     @Test("every change takes the mark away", arguments: Form.allCases) func changes(form: Form) {
@@ -80,8 +81,8 @@ import Testing
         for (number, body) in changes.enumerated() {
             var keyspace = Self.make(form)
             Self.change(&keyspace, body)
-            #expect(Self.token(in: keyspace) == nil, "change \(number)")
-            #expect(keyspace.shownKeyCount == keyspace.keyCount, "change \(number)")
+            expectNil(Self.token(in: keyspace), "change \(number)")
+            expect(keyspace.shownKeyCount, equals: keyspace.keyCount, "change \(number)")
         }
     }
 
@@ -91,17 +92,17 @@ import Testing
         let hash = keyspace.stateHash()
         keyspace.beginSnapshot()
         Self.change(&keyspace) { $0.lease(8, until: 600, of: Self.key.span, at: &$1) }
-        #expect(keyspace.stateHash() != hash)
+        expect(keyspace.stateHash(), differsFrom: hash)
         while !keyspace.continueSnapshot(byteBudget: 1000) {}
         let bytes = keyspace.takeSnapshotOutput()
         var copy = try restored(bytes, hashSecret: 2)
-        #expect(copy.stateHash() == hash)
-        #expect(copy.shownKeyCount == (form == .missing ? 0 : 1))
+        expect(copy.stateHash(), equals: hash)
+        expect(copy.shownKeyCount, equals: (form == .missing ? 0 : 1))
         var (digest, other) = (SnapshotDigest(seed: 1), SnapshotDigest(seed: 1))
         try digest.take(bytes)
         try other.take(snapshot(of: &copy))
-        #expect(digest.value == other.value)
-        #expect(copy.expireStep(now: 500, limit: 9) == 1)
+        expect(digest.value, equals: other.value)
+        expect(copy.expireStep(now: 500, limit: 9), equals: 1)
     }
 
     @Test("their bytes never change: old snapshots must be readable") func golden() {
@@ -112,6 +113,6 @@ import Testing
             "3200000000000000", "0700000000000000", "f401000000000000", "03000000070707",
             "08", "0100000000000000",
         ]
-        #expect(hex == expected.joined())
+        expect(hex, equals: expected.joined())
     }
 }

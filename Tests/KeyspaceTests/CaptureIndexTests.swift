@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -22,7 +23,7 @@ import Testing
             var found: [[UInt8]] = []
             index.forEachMatch(of: key.span) { found.append($0.stream) }
             let expected = rules.filter { key.starts(with: $0.value.prefix) }.keys
-            #expect(found.count == expected.count && Set(found) == Set(expected))
+            expect(found.count == expected.count && Set(found) == Set(expected))
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -137,10 +138,10 @@ private struct Pair: ~Copyable {
             var copy = try restored(bytes, hashSecret: 9)
             let isKept = contents(copy) == before && copy.stateHash() == hash
             let isRight = contents(pair.keyspace) == pair.model
-            try #require(isKept && isRight)
+            try require(isKept && isRight)
             // The copy has other blocks, and may have another form.
             let again = snapshot(of: &copy)
-            #expect(try digest(again) == digest(bytes))
+            try expect(digest(again), equals: digest(bytes))
             let range = pair.range(upTo: 700)
             var backwards: [[UInt8]] = []
             pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
@@ -149,11 +150,11 @@ private struct Pair: ~Copyable {
                     return true
                 }
             let expected = Array(pair.model[range].map(\.bytes).reversed())
-            #expect(backwards == expected)
+            expect(backwards, equals: expected)
         }
         pair.remove(pair.model.indices)
         let left = (pair.keyspace.keyCount, pair.keyspace.byteCount)
-        #expect(left == (0, 0))
+        expect(left == (0, 0))
     }
 
     @Test(
@@ -182,14 +183,14 @@ private struct Pair: ~Copyable {
                 }
             }
             let isRight = contents(pair.keyspace) == pair.model
-            try #require(isRight)
+            try require(isRight)
             // By its position, which the nodes of a tree must know.
             if let last = pair.model.indices.dropFirst(pair.random.below(size)).first {
                 var found: [UInt8] = []
                 pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
                     .forEachOrdered(at: last..<last + 1) { found = [UInt8](copying: $1) }
                 let expected = pair.model[last].bytes
-                try #require(found == expected)
+                try require(found == expected)
             }
             guard let former = before.take() else {
                 before = pair.model
@@ -199,7 +200,7 @@ private struct Pair: ~Copyable {
             while !pair.keyspace.continueSnapshot(byteBudget: 1 << 16) {}
             let isKept =
                 contents(try restored(pair.keyspace.takeSnapshotOutput(), hashSecret: 1)) == former
-            try #require(isKept)
+            try require(isKept)
         }
     }
 
@@ -222,9 +223,9 @@ private struct Pair: ~Copyable {
         }
         let isRight = contents(pair.keyspace) == pair.model
         let byteCount = pair.keyspace.byteCount
-        #expect(isKept && isRight)
-        #expect(5..<10_000 ~= sliceCount)
-        #expect(byteCount < 100_000)
+        expect(isKept && isRight)
+        expect(5..<10_000 ~= sliceCount)
+        expect(byteCount, below: 100_000)
     }
 
     @Test(
@@ -242,13 +243,13 @@ private struct Pair: ~Copyable {
             cursor = pair.keyspace.elements(at: pair.keyspace.locate(key.span, now: 0))
                 .scan(from: cursor, count: 50) { member, _ in page.append([UInt8](copying: member))
                 }
-            #expect(present.isSuperset(of: page) && cursor < 1 << 53)
+            expect(present.isSuperset(of: page) && cursor < 1 << 53)
             unseen = unseen.intersection(present).subtracting(page)
             for _ in 0..<20 { pair.add() }
             pair.remove(pair.range(upTo: 10))
             pageCount += 1
         } while cursor != 0
-        #expect(unseen.isEmpty && pageCount > 40)
+        expect(unseen.isEmpty && pageCount > 40)
     }
 
     @Test("members whose hashes are equal are told apart", arguments: [ValueType.set, .sortedSet])
@@ -275,8 +276,8 @@ private struct Pair: ~Copyable {
         for member in members where keyspace.removeMember(member.span, at: &place) {
             removedCount += 1
         }
-        #expect(seenCount == members.count && removedCount == members.count)
-        #expect(pageCount < seenCount)
+        expect(seenCount == members.count && removedCount == members.count)
+        expect(pageCount, below: seenCount)
     }
 
     @Test(
@@ -300,12 +301,12 @@ private struct Pair: ~Copyable {
             }
             let hash = keyspace.stateHash()
             let again = try restored(snapshot(of: &keyspace), hashSecret: 2).stateHash()
-            #expect(again == hash)
+            expect(again, equals: hash)
         }
-        #expect(refusedCount > 30)
+        expect(refusedCount, above: 30)
         var place = pair.keyspace.locate(key.span, now: 0)
         let early = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 2)
         let late = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 3)
-        #expect(early == nil && late == true)
+        expect(early == nil && late == true)
     }
 }

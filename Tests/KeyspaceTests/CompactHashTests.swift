@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -64,11 +65,11 @@ import Testing
         for number in 0...limit {
             Self.set([UInt8]("\(number)".utf8), to: [1], in: &keyspace)
             let isCompact = Self.isCompact(keyspace)
-            #expect(isCompact == (number < limit))
+            expect(isCompact, equals: (number < limit))
         }
         for number in 1..<max(limit, 1) { Self.remove([UInt8]("\(number)".utf8), from: &keyspace) }
         let isCompact = Self.isCompact(keyspace)
-        #expect(!isCompact)
+        expect(!isCompact)
     }
 
     @Test("a long name or value spreads a hash out", arguments: [0, 1, 64, 239, 240, 4096])
@@ -77,12 +78,12 @@ import Testing
             var keyspace = Self.keyspace(itemByteCount: limit)
             Self.set(Self.bytes(limit), to: Self.bytes(limit, 2), in: &keyspace)
             let before = Self.isCompact(keyspace)
-            #expect(before)
+            expect(before)
             Self.set(Self.bytes(name), to: Self.bytes(value), in: &keyspace)
             let after = Self.isCompact(keyspace)
-            #expect(!after)
+            expect(!after)
             let kept = Self.value(Self.bytes(limit), in: keyspace)
-            #expect(kept == (name == limit ? Self.bytes(value) : Self.bytes(limit, 2)))
+            expect(kept, equals: (name == limit ? Self.bytes(value) : Self.bytes(limit, 2)))
         }
     }
 
@@ -96,8 +97,8 @@ import Testing
                 Self.set(name, to: Self.bytes(byteCount), in: &keyspace)
                 if Self.isCompact(keyspace) { compactCount += 1 }
             }
-            #expect(compactCount == last)
-            #expect(Self.fields(keyspace).count == 2 * count + 2)
+            expect(compactCount, equals: last)
+            expect(Self.fields(keyspace).count, equals: 2 * count + 2)
         }
     }
 
@@ -107,11 +108,11 @@ import Testing
         keyspace.compactLimits = CompactLimits(fieldCount: 5, itemByteCount: 2)
         Self.remove([3], from: &keyspace)
         let before = Self.isCompact(keyspace)
-        #expect(before)
+        expect(before)
         // No field more, but still too many.
         Self.set([4], to: [1], in: &keyspace)
         let after = Self.isCompact(keyspace)
-        #expect(!after)
+        expect(!after)
     }
 
     @Test("the first deadline of a field spreads a hash out; taking away none doesn't")
@@ -122,18 +123,18 @@ import Testing
         keyspace.setDeadline(900, at: &place)
         keyspace.setFieldDeadline(Keyspace.noDeadline, of: [1].span, at: &place)
         let before = Self.isCompact(keyspace)
-        #expect(before)
+        expect(before)
         place = keyspace.locate(Self.key.span, now: 0)
         keyspace.setFieldDeadline(50, of: [1].span, at: &place)
         let (isCompact, deadline) = (Self.isCompact(keyspace), place.deadline)
-        #expect(!isCompact && deadline == 900)
-        #expect(keyspace.expireStep(now: 60, limit: 5) == 1)
-        #expect(Self.fields(keyspace) == [[0], [0], [2], [2]])
-        #expect(keyspace.expireStep(now: 900, limit: 5) == 1)
-        #expect(keyspace.keyCount == 0)
+        expect(!isCompact && deadline == 900)
+        expect(keyspace.expireStep(now: 60, limit: 5), equals: 1)
+        expect(Self.fields(keyspace), equals: [[0], [0], [2], [2]])
+        expect(keyspace.expireStep(now: 900, limit: 5), equals: 1)
+        expect(keyspace.keyCount, equals: 0)
         Self.set([1], to: [1], deadline: 70, in: &keyspace)
         let timed = Self.isCompact(keyspace)
-        #expect(!timed)
+        expect(!timed)
     }
 
     @Test("copies and renamed hashes are kept as they were, and have their own bytes")
@@ -147,14 +148,14 @@ import Testing
             var target = keyspace.locate(copy.span, now: 0)
             keyspace.copy(keyspace.locate(Self.key.span, now: 0), to: copy.span, at: &target)
             Self.set([1], to: [], in: &keyspace)
-            #expect(Self.fields(keyspace, copy) == fields)
-            #expect(Self.isCompact(keyspace, copy) == isCompact)
+            expect(Self.fields(keyspace, copy), equals: fields)
+            expect(Self.isCompact(keyspace, copy), equals: isCompact)
             let name = [UInt8]("n".utf8)
             target = keyspace.locate(name.span, now: 0)
             keyspace.rename(keyspace.locate(copy.span, now: 0), to: name.span, at: &target)
-            #expect(Self.fields(keyspace, name) == fields)
-            #expect(Self.isCompact(keyspace, name) == isCompact)
-            #expect(keyspace.keyCount == 2)
+            expect(Self.fields(keyspace, name), equals: fields)
+            expect(Self.isCompact(keyspace, name), equals: isCompact)
+            expect(keyspace.keyCount, equals: 2)
         }
     }
 
@@ -173,15 +174,15 @@ import Testing
         }
         for (number, name) in names.enumerated() {
             let isNew = Self.set(name, to: [UInt8(number % 256), 3], in: &keyspace)
-            #expect(isNew)
+            expect(isNew)
         }
         for (number, name) in names.enumerated() {
-            #expect(Self.value(name, in: keyspace) == [UInt8(number % 256), 3])
+            expect(Self.value(name, in: keyspace), equals: [UInt8(number % 256), 3])
         }
         let isCompact = Self.isCompact(keyspace)
-        #expect(isCompact)
+        expect(isCompact)
         for count in 1...22 {
-            #expect(Self.value(Self.bytes(count, 9), in: keyspace) == nil)
+            expectNil(Self.value(Self.bytes(count, 9), in: keyspace))
         }
     }
 
@@ -196,16 +197,17 @@ import Testing
             Self.set(name, to: Self.bytes(one), in: &keyspace)
             Self.set([3], to: [30, 31], in: &keyspace)
             let isNew = Self.set(name, to: Self.bytes(other, 2), in: &keyspace)
-            #expect(!isNew)
-            #expect(
-                Self.fields(keyspace) == [
+            expect(!isNew)
+            expect(
+                Self.fields(keyspace),
+                equals: [
                     [1], [10], name, Self.bytes(other, 2), [3], [30, 31],
                 ])
             let isGone = Self.remove(name, from: &keyspace)
-            #expect(isGone)
-            #expect(Self.fields(keyspace) == [[1], [10], [3], [30, 31]])
+            expect(isGone)
+            expect(Self.fields(keyspace), equals: [[1], [10], [3], [30, 31]])
             let isCompact = Self.isCompact(keyspace)
-            #expect(isCompact)
+            expect(isCompact)
         }
     }
 
@@ -219,13 +221,13 @@ import Testing
         for number in 100..<500 {
             Self.set([UInt8]("field\(number)".utf8), to: Self.bytes(10), in: &keyspace)
             let byteCount = (number - 99) * 20
-            #expect(byteCount..<byteCount * 5 / 4 + 72 ~= memory(), "\(number)")
-            #expect(byteCount..<byteCount * 5 / 4 + 72 ~= keyspace.byteCount, "\(number)")
+            expect(byteCount..<byteCount * 5 / 4 + 72 ~= memory(), "\(number)")
+            expect(byteCount..<byteCount * 5 / 4 + 72 ~= keyspace.byteCount, "\(number)")
         }
         for number in 101..<500 { Self.remove([UInt8]("field\(number)".utf8), from: &keyspace) }
-        #expect(20..<200 ~= memory())
+        expect(20..<200 ~= memory())
         Self.remove([UInt8]("field100".utf8), from: &keyspace)
-        #expect(keyspace.byteCount == 0 && keyspace.keyCount == 0)
+        expect(keyspace.byteCount == 0 && keyspace.keyCount == 0)
     }
 
     // MARK: Snapshots
@@ -251,10 +253,10 @@ import Testing
             var target = keyspace.locate(name.span, now: 0)
             keyspace.rename(place, to: name.span, at: &target)
         }
-        #expect(keyspace.stateHash() != before)
+        expect(keyspace.stateHash(), differsFrom: before)
         while !keyspace.continueSnapshot(byteBudget: 100) {}
         let copy = try restored(keyspace.takeSnapshotOutput(), hashSecret: 5)
-        #expect(copy.stateHash() == before)
+        expect(copy.stateHash(), equals: before)
     }
 
     @Test("the planted bug leaves out a compact hash that changes, as it does a string")
@@ -265,6 +267,6 @@ import Testing
         Self.set([1], to: [2], in: &keyspace)
         while !keyspace.continueSnapshot(byteBudget: 100) {}
         let copy = try restored(keyspace.takeSnapshotOutput(), hashSecret: 5)
-        #expect(copy.keyCount == 0)
+        expect(copy.keyCount, equals: 0)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -32,16 +33,16 @@ import Testing
         add(0..<4000, to: &keyspace)
         remove(0..<1900, from: &keyspace)
         let early = finishPass(of: &keyspace)
-        #expect(early.isEmpty)
+        expect(early.isEmpty)
         remove(1900..<2100, from: &keyspace)
         let before = (keyspace.stateHash(), keyspace.byteCount)
         let counts = finishPass(of: &keyspace)
         let after = (keyspace.stateHash(), keyspace.byteCount)
-        #expect(counts.reduce(0, +) == 1900)
-        #expect(counts.allSatisfy { $0 < 200 })
-        #expect(before == after)
+        expect(counts.reduce(0, +), equals: 1900)
+        expect(counts.allSatisfy { $0 < 200 })
+        expect(before == after)
         let expiredCount = keyspace.expireStep(now: 3000, limit: .max)
-        #expect(expiredCount == 900)
+        expect(expiredCount, equals: 900)
     }
 
     @Test("a table may shrink below the cursor") func shrinking() {
@@ -53,7 +54,7 @@ import Testing
         // Each change migrates some buckets to the smaller table.
         add(0..<600, to: &keyspace)
         let counts = finishPass(of: &keyspace)
-        #expect(counts == [0])
+        expect(counts, equals: [0])
     }
 
     @Test("a split cancels the pass") func split() {
@@ -64,7 +65,7 @@ import Testing
         let key = [UInt8]("c".utf8)
         var cursor = keyspace.beginSplit(at: SlotID(key: key.span), into: &heir)
         let counts = finishPass(of: &keyspace)
-        #expect(counts.isEmpty)
+        expect(counts.isEmpty)
         while !keyspace.continueSplit(&cursor, into: &heir, limit: 100) {}
     }
 
@@ -88,8 +89,8 @@ import Testing
         while !exercise.keyspace.continueSnapshot(byteBudget: 20_000) { exercise.step() }
         let found = try restored(exercise.keyspace.takeSnapshotOutput(), hashSecret: 0).stateHash()
         let matchesModel = exercise.agrees()
-        #expect(movedCount > 250)
-        #expect(found == expected)
-        #expect(matchesModel)
+        expect(movedCount, above: 250)
+        expect(found, equals: expected)
+        expect(matchesModel)
     }
 }

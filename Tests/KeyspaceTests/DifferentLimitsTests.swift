@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -60,11 +61,11 @@ import Testing
                 one.widen()
                 other.widen()
             }
-            #expect(one.keyspace.stateHash() == other.keyspace.stateHash(), "round \(round)")
+            expect(one.keyspace.stateHash(), equals: other.keyspace.stateHash(), "round \(round)")
             let digests = (
                 try Self.digest(of: &one.keyspace), try Self.digest(of: &other.keyspace)
             )
-            #expect(digests.0 == digests.1, "round \(round)")
+            expect(digests.0, equals: digests.1, "round \(round)")
             let drawSeed = one.generator.next()
             _ = other.generator.next()
             for (key, record) in one.model.records {
@@ -73,16 +74,16 @@ import Testing
                     Self.seen(key, one.keyspace, now: one.now, seed: drawSeed),
                     Self.seen(key, other.keyspace, now: one.now, seed: drawSeed)
                 )
-                #expect(seen.0 == seen.1)
+                expect(seen.0, equals: seen.1)
                 if record.fields.count > 20, one.isCompact(key) != other.isCompact(key) {
                     differentCount += 1
                 }
             }
         }
         let agree = (one.agrees(), other.agrees())
-        #expect(agree == (true, true))
+        expect(agree == (true, true))
         // Without these the test would compare like with like. (Large values are for the snapshots.)
-        if seed % 4 != 0 { #expect(differentCount > 10) }
+        if seed % 4 != 0 { expect(differentCount, above: 10) }
     }
 }
 

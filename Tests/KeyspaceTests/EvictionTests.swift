@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -31,16 +32,16 @@ import Testing
         keyspace.version = 10
         for number in 0..<2000 { set("k\(number)", in: &keyspace) }
         let (prints, scope) = choose(in: &keyspace)
-        #expect(prints.count == 2000)
+        expect(prints.count, equals: 2000)
         keyspace.version = 12
         set("k7", in: &keyspace)
         var count = 0
         for print in prints {
             count += keyspace.evict(print, within: scope, now: Self.now, index: 12)
         }
-        #expect(count == 1999)
+        expect(count, equals: 1999)
         let isPresent = keyspace.locate([UInt8]("k7".utf8).span, now: Self.now).isPresent
-        #expect(isPresent)
+        expect(isPresent)
     }
 
     @Test("a follower's read counts only for the key with its whole hash") func reportedUse() {
@@ -56,7 +57,7 @@ import Testing
             hashes.append(littleEndian: reported)
             keyspace.noteUses(ofHashes: hashes.span, time: Self.now, seed: 1)
             let idleSeconds = Int(keyspace.use(at: place).idleSeconds(at: Self.now))
-            #expect(idleSeconds == expected)
+            expect(idleSeconds, equals: expected)
         }
     }
 
@@ -76,8 +77,8 @@ import Testing
             let worths = keyspace.sampleWorth(128, by: view, from: &generator).map(\.worth)
             return ((worths.max() ?? 0) - (worths.min() ?? 0)) >> 23
         }
-        #expect(spread(blindUntil: 0) >= 9)
-        #expect(spread(blindUntil: Self.now) == 0)
+        expect(spread(blindUntil: 0), atLeast: 9)
+        expect(spread(blindUntil: Self.now), equals: 0)
     }
 
     @Test("what is removed counts until it is freed", arguments: [false, true]) func garbage(
@@ -93,11 +94,11 @@ import Testing
                 _ = keyspace.evict(print, within: scope, now: Self.now, index: 12)
             }
         }
-        #expect(keyspace.memoryByteCount == 0)
+        expect(keyspace.memoryByteCount, equals: 0)
         while keyspace.hasGarbage {
-            #expect(keyspace.garbageByteCount > 6 << 20)
+            expect(keyspace.garbageByteCount, above: 6 << 20)
             keyspace.freeSome(limit: 100)
         }
-        #expect(keyspace.garbageByteCount == 0)
+        expect(keyspace.garbageByteCount, equals: 0)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -51,8 +52,8 @@ import Testing
         var names: [[UInt8]] = []
         var cursor: UInt64 = 0
         repeat { Self.step(keyspace, &cursor, count: count, into: &names) } while cursor != 0
-        #expect(names.count == fieldCount)
-        #expect(Set(names).count == fieldCount)
+        expect(names.count, equals: fieldCount)
+        expect(Set(names).count, equals: fieldCount)
     }
 
     @Test(
@@ -80,7 +81,7 @@ import Testing
             stepCount += 1
         } while cursor != 0 && stepCount < 100_000
         let found = Set(names)
-        for number in 0..<kept { #expect(found.contains(Self.field(number)), "\(number)") }
+        for number in 0..<kept { expect(found.contains(Self.field(number)), "\(number)") }
     }
 
     @Test("a walk goes on from a replica to one restored from a snapshot", arguments: [5, 700])
@@ -90,13 +91,13 @@ import Testing
         var names: [[UInt8]] = []
         var cursor: UInt64 = 0
         Self.step(keyspace, &cursor, count: 300, into: &names)
-        #expect(cursor != 0)
+        expect(cursor, differsFrom: 0)
         // The restored hash of 5 fields has no table, this one has.
         Self.remove(kept..<kept + 3000, from: &keyspace)
         let other = try restored(snapshot(of: &keyspace), hashSecret: 5)
         while cursor != 0 { Self.step(other, &cursor, count: 50, into: &names) }
         let found = Set(names)
-        for number in 0..<kept { #expect(found.contains(Self.field(number)), "\(number)") }
+        for number in 0..<kept { expect(found.contains(Self.field(number)), "\(number)") }
     }
 
     @Test("any cursor is a place to go on from", arguments: [1, 99, 1 << 47, .max] as [UInt64])
@@ -105,8 +106,8 @@ import Testing
             let keyspace = Self.hash(of: 0..<count)
             var (names, next) = ([[UInt8]](), cursor)
             Self.step(keyspace, &next, count: 10, into: &names)
-            #expect(names.count <= count)
-            #expect(next < 1 << 48)
+            expect(names.count, atMost: count)
+            expect(next, below: 1 << 48)
         }
     }
 
@@ -123,8 +124,8 @@ import Testing
         keyspace.drawFields(fieldCount * 1000, at: place, seed: 7) { name, _ in
             counts[[UInt8](copying: name), default: 0] += 1
         }
-        #expect(counts.count == fieldCount)
-        for (_, count) in counts { #expect(850...1150 ~= count) }
+        expect(counts.count, equals: fieldCount)
+        for (_, count) in counts { expect(850...1150 ~= count) }
     }
 
     @Test(
@@ -139,11 +140,11 @@ import Testing
             keyspace.drawDistinctFields(count, at: place, seed: UInt64(round)) { name, _ in
                 drawn.append([UInt8](copying: name))
             }
-            #expect(Set(drawn).count == count)
+            expect(Set(drawn).count, equals: count)
             for name in drawn { counts[name, default: 0] += 1 }
         }
-        for (_, count) in counts { #expect(850...1150 ~= count) }
-        #expect(counts.count == fieldCount)
+        for (_, count) in counts { expect(850...1150 ~= count) }
+        expect(counts.count, equals: fieldCount)
     }
 
     @Test("all fields come in their order when no fewer are asked for") func allFields() {
@@ -153,6 +154,6 @@ import Testing
         keyspace.drawDistinctFields(20, at: place, seed: 3) { name, _ in
             drawn.append([UInt8](copying: name))
         }
-        #expect(drawn == (0..<20).map(Self.field))
+        expect(drawn, equals: (0..<20).map(Self.field))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -19,7 +20,7 @@ import Testing
             ("*a*b*", "xxbyazz", false), ("\\", "\\", true), ("a*a", "a", false),
         ] as [(String, String, Bool)])
     func examples(pattern: String, name: String, isMatch: Bool) {
-        #expect(matches([UInt8](pattern.utf8), [UInt8](name.utf8)) == isMatch)
+        expect(matches([UInt8](pattern.utf8), [UInt8](name.utf8)), equals: isMatch)
     }
 
     /// The meaning of `*` and `?`, as simple as can be said: all ways are tried.
@@ -43,10 +44,10 @@ import Testing
         for _ in 0..<4000 {
             let (pattern, name) = (draw("ab*?", below: 9), draw("ab", below: 12))
             let isMatch = matchesSlowly(pattern[...], name[...])
-            #expect(matches(pattern, name) == isMatch)
+            expect(matches(pattern, name), equals: isMatch)
             if isMatch { matchCount += 1 }
         }
-        #expect(matchCount > 100)
+        expect(matchCount, above: 100)
     }
 
     @Test("whose pieces are longer than a word of bits fit where they stand") func longPieces() {
@@ -58,23 +59,25 @@ import Testing
             piece = piece.flatMap { "*[]\\".utf8.contains($0) ? [UInt8(ascii: "\\"), $0] : [$0] }
             let star = [UInt8(ascii: "*")]
             // Twice, so that the second piece begins within a word.
-            #expect(matches(star + piece + star, name) == true)
-            #expect(matches(star + piece + star, name.dropLast(1000 - start - count + 1)) == false)
-            #expect(matches(star + piece + star + piece + star, name + name) != false)
+            expect(matches(star + piece + star, name), equals: true)
+            expect(
+                matches(star + piece + star, name.dropLast(1000 - start - count + 1)), equals: false
+            )
+            expect(matches(star + piece + star + piece + star, name + name), differsFrom: false)
         }
     }
 
     @Test("cost no more than a few bytes' work for each byte of a name") func work() {
         let name = 120_000
         let literal = "*" + String(repeating: "a", count: 60_000) + "b*"
-        #expect(GlobPattern([UInt8](literal.utf8).span)?.work(for: name) == name)
+        expect(GlobPattern([UInt8](literal.utf8).span)?.work(for: name), equals: name)
         let stars = String(repeating: "*a", count: 30_000)
-        #expect(GlobPattern([UInt8](stars.utf8).span)?.work(for: name) == name)
+        expect(GlobPattern([UInt8](stars.utf8).span)?.work(for: name), equals: name)
         let limit = GlobPattern.wildcardLimit
         let wildcards = "*" + String(repeating: "?", count: limit) + "*"
-        #expect(GlobPattern([UInt8](wildcards.utf8).span)?.work(for: name) == 17 * name)
-        #expect(GlobPattern([UInt8](("?" + wildcards).utf8).span) == nil)
+        expect(GlobPattern([UInt8](wildcards.utf8).span)?.work(for: name), equals: 17 * name)
+        expectNil(GlobPattern([UInt8](("?" + wildcards).utf8).span))
         let mixed = String(repeating: "a", count: limit) + "?"
-        #expect(GlobPattern([UInt8](mixed.utf8).span) == nil)
+        expectNil(GlobPattern([UInt8](mixed.utf8).span))
     }
 }

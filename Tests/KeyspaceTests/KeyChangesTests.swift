@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -37,22 +38,22 @@ func takeChanges(of keyspace: inout Keyspace) -> [ToldChange] {
             toldCount += told.count
             for key in Set(before.keys).union(after.keys) where before[key] != after[key] {
                 let kinds = told.filter { $0.key == key }.map(\.kind)
-                #expect(!kinds.isEmpty, "step \(step): \(key)")
+                expect(!kinds.isEmpty, "step \(step): \(key)")
                 let last = kinds.last { $0 != .deadline }
-                #expect((last == .removal) == (after[key] == nil), "step \(step): \(key)")
-                if last == nil { #expect(before[key]?.value == after[key]?.value) }
+                expect((last == .removal), equals: (after[key] == nil), "step \(step): \(key)")
+                if last == nil { expect(before[key]?.value, equals: after[key]?.value) }
             }
             // What is set to the value that it has is told too, but no key that wasn't touched.
-            #expect(Set(told.map(\.key)).count <= 6)
+            expect(Set(told.map(\.key)).count, atMost: 6)
         }
-        #expect(toldCount > 1000)
+        expect(toldCount, above: 1000)
     }
 
     @Test("nothing is kept while nobody listens") func unheard() {
         var exercise = KeyspaceExercise(seed: 1, keyCount: 60, hashSecret: 1)
         for _ in 0..<1000 { exercise.step() }
         exercise.removeAll()
-        #expect(exercise.keyspace.changes.isEmpty)
+        expect(exercise.keyspace.changes.isEmpty)
     }
 
     @Test("the end of all keys is one change") func removalOfAll() {
@@ -60,9 +61,9 @@ func takeChanges(of keyspace: inout Keyspace) -> [ToldChange] {
         for _ in 0..<1000 { exercise.step() }
         exercise.keyspace.changes.areHeard = true
         exercise.removeAll()
-        #expect(exercise.keyspace.changes.haveRemovedAll)
-        #expect(takeChanges(of: &exercise.keyspace).isEmpty)
-        #expect(exercise.keyspace.changes.isEmpty)
+        expect(exercise.keyspace.changes.haveRemovedAll)
+        expect(takeChanges(of: &exercise.keyspace).isEmpty)
+        expect(exercise.keyspace.changes.isEmpty)
     }
 
     @Test("many changes of a key in a row are one") func repeated() {
@@ -77,8 +78,9 @@ func takeChanges(of keyspace: inout Keyspace) -> [ToldChange] {
         keyspace.setString(one.span, of: other.span, at: &place, deadline: Keyspace.noDeadline)
         keyspace.setDeadline(9, at: &place)
         keyspace.remove(&place)
-        #expect(
-            takeChanges(of: &keyspace) == [
+        expect(
+            takeChanges(of: &keyspace),
+            equals: [
                 ToldChange(.value, one), ToldChange(.value, other), ToldChange(.deadline, other),
                 ToldChange(.removal, other),
             ])

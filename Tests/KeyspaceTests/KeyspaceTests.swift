@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -15,7 +16,7 @@ import Testing
         for round in 0..<10 {
             for _ in 0..<1000 { exercise.step() }
             let isSame = exercise.agrees()
-            #expect(isSame, "round \(round)")
+            expect(isSame, "round \(round)")
         }
     }
 
@@ -27,12 +28,12 @@ import Testing
         var two = KeyspaceExercise(seed: seed, keyCount: 300, hashSecret: 2)
         for _ in 0..<4000 { one.step() }
         for _ in 0..<4000 { two.step() }
-        #expect(one.keyspace.stateHash() == two.keyspace.stateHash())
+        expect(one.keyspace.stateHash(), equals: two.keyspace.stateHash())
         var other = try restored(snapshot(of: &two.keyspace), hashSecret: 99)
         let again = try restored(snapshot(of: &other), hashSecret: 1)
-        #expect(other.stateHash() == one.keyspace.stateHash())
-        #expect(again.stateHash() == one.keyspace.stateHash())
-        #expect(other.keyCount == one.keyspace.keyCount)
+        expect(other.stateHash(), equals: one.keyspace.stateHash())
+        expect(again.stateHash(), equals: one.keyspace.stateHash())
+        expect(other.keyCount, equals: one.keyspace.keyCount)
     }
 
     @Test(
@@ -48,10 +49,10 @@ import Testing
             let one = exercise.keyspace.expireStep(now: exercise.now, limit: 2)
             let other = replica.expireStep(now: exercise.now, limit: 2)
             removed += one
-            #expect(one == other)
-            #expect(exercise.keyspace.stateHash() == replica.stateHash(), "step \(step)")
+            expect(one, equals: other)
+            expect(exercise.keyspace.stateHash(), equals: replica.stateHash(), "step \(step)")
         }
-        #expect(removed > 20)
+        expect(removed, above: 20)
     }
 
     @Test("the memory of a large string is given back in parts, and that of a small one at once")
@@ -71,9 +72,9 @@ import Testing
             }
             return count
         }
-        #expect(steps(toRemove: 1 << 20) == 0)
-        #expect(30...32 ~= steps(toRemove: 32 << 20))
-        #expect(steps(toRemove: 3 << 20) > 0)
+        expect(steps(toRemove: 1 << 20), equals: 0)
+        expect(30...32 ~= steps(toRemove: 32 << 20))
+        expect(steps(toRemove: 3 << 20), above: 0)
     }
 
     @Test("the state hash sees values, deadlines, types and the order of fields")
@@ -101,17 +102,17 @@ import Testing
             keyspace.setFieldDeadline(deadline, of: key.span, at: &place)
             hashes.append(keyspace.stateHash())
         }
-        #expect(Set(hashes).count == hashes.count)
+        expect(Set(hashes).count, equals: hashes.count)
     }
 
     @Test("removing everything leaves nothing, not even deadlines") func removeAll() {
         var exercise = KeyspaceExercise(seed: 3, keyCount: 500, hashSecret: 5)
         for _ in 0..<2000 { exercise.step() }
         exercise.keyspace.removeAll()
-        #expect(exercise.keyspace.keyCount == 0)
-        #expect(exercise.keyspace.byteCount == 0)
-        #expect(exercise.keyspace.earliestDeadlineBound == nil)
-        #expect(exercise.keyspace.stateHash() == Keyspace(hashSecret: 1).stateHash())
+        expect(exercise.keyspace.keyCount, equals: 0)
+        expect(exercise.keyspace.byteCount, equals: 0)
+        expectNil(exercise.keyspace.earliestDeadlineBound)
+        expect(exercise.keyspace.stateHash(), equals: Keyspace(hashSecret: 1).stateHash())
     }
 
     @Test("a table too large for the heap grows, shrinks and is snapshotted like others")
@@ -124,14 +125,14 @@ import Testing
                 name.span, of: name.span, at: &place, deadline: Keyspace.noDeadline)
         }
         let other = try restored(snapshot(of: &keyspace), hashSecret: 6)
-        #expect(other.stateHash() == keyspace.stateHash())
+        expect(other.stateHash(), equals: keyspace.stateHash())
         for name in names.dropFirst(100) {
             var place = keyspace.locate(name.span, now: 0)
             keyspace.remove(&place)
         }
         let left = names.prefix(200).count { keyspace.locate($0.span, now: 0).isPresent }
-        #expect(left == 100)
-        #expect(keyspace.keyCount == 100)
+        expect(left, equals: 100)
+        expect(keyspace.keyCount, equals: 100)
     }
 
     @Test("the counts of slots add up, and bytes return to 0") func counts() {
@@ -140,14 +141,14 @@ import Testing
         let slots = (0..<SlotID.count).map { SlotID(UInt16($0)) }
         var sum = 0
         for slot in slots { sum += exercise.keyspace.keyCount(in: slot) }
-        #expect(sum == exercise.keyspace.keyCount)
-        #expect(exercise.keyspace.byteCount > 0)
+        expect(sum, equals: exercise.keyspace.keyCount)
+        expect(exercise.keyspace.byteCount, above: 0)
         for key in exercise.model.records.keys {
             var place = exercise.keyspace.locate(key.span, now: .min)
             exercise.keyspace.remove(&place)
         }
-        #expect(exercise.keyspace.keyCount == 0)
-        #expect(exercise.keyspace.byteCount == 0)
+        expect(exercise.keyspace.keyCount, equals: 0)
+        expect(exercise.keyspace.byteCount, equals: 0)
     }
 
     @Test("a place can't be used after another change") func stalePlace() async {
@@ -171,6 +172,6 @@ import Testing
             Self.bytes("Hello world").span, of: key.span, at: &place,
             deadline: Keyspace.noDeadline)
         // The example of redis.io's page for DIGEST.
-        #expect(keyspace.digest(at: place) == 0xb6ac_b9d8_4a38_ff74)
+        expect(keyspace.digest(at: place), equals: 0xb6ac_b9d8_4a38_ff74)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -10,7 +11,7 @@ import Testing
         while let next = start {
             var budget = 3
             start = keyspace.forEachListed(from: next, budget: &budget, now: now) { key, known in
-                #expect(found.updateValue(known, forKey: [UInt8](copying: key)) == nil)
+                expectNil(found.updateValue(known, forKey: [UInt8](copying: key)))
             }
         }
         return found
@@ -66,7 +67,7 @@ import Testing
                 case .stream: keyspace[keyspace.findStream(at: place)].groupCount > 0
                 default: false
                 }
-            #expect((found[key] != nil) == isExpected)
+            expect((found[key] != nil), equals: isExpected)
         }
     }
 
@@ -87,17 +88,17 @@ import Testing
                 Self.change(&copy, &sameGenerator, now: now)
                 Self.check(keyspace, now: now)
                 Self.check(copy, now: now)
-                #expect(copy.stateHash() == keyspace.stateHash())
+                expect(copy.stateHash(), equals: keyspace.stateHash())
             }
             // Streams without a deadline are in the list, and don't count as keys that have one.
             let end = Int64(40 * round + 30)
             while keyspace.expireStep(now: end, limit: 3) > 0 {}
             while copy.expireStep(now: end, limit: 5) > 0 {}
-            #expect(takeChanges(of: &keyspace) == takeChanges(of: &copy))
-            #expect(copy.deadlineCount == keyspace.deadlineCount)
+            expect(takeChanges(of: &keyspace), equals: takeChanges(of: &copy))
+            expect(copy.deadlineCount, equals: keyspace.deadlineCount)
         }
         while keyspace.expireStep(now: .max - 1, limit: 10) > 0 {}
-        #expect(keyspace.deadlineCount == 0 && keyspace.earliestDeadlineBound == nil)
+        expect(keyspace.deadlineCount == 0 && keyspace.earliestDeadlineBound == nil)
         Self.check(keyspace, now: .max - 1)
     }
 
@@ -114,7 +115,7 @@ import Testing
         }
         keyspace.changes.areHeard = true
         keyspace.expireStep(now: 6, limit: 9)
-        #expect(takeChanges(of: &keyspace).map(\.key) == (1...6).map { [$0] })
+        expect(takeChanges(of: &keyspace).map(\.key), equals: (1...6).map { [$0] })
     }
 
     @Test("tells what each group of a stream has to do") func load() {
@@ -139,6 +140,6 @@ import Testing
             Issue.record("the stream isn't listed")
             return
         }
-        #expect(load.groups == groups && load.deadLetterCount == 0 && load.origin == nil)
+        expect(load.groups == groups && load.deadLetterCount == 0 && load.origin == nil)
     }
 }

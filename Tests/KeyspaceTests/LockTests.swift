@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Testing
 
@@ -38,11 +39,12 @@ import Testing
         {
             let before = Self.tokens(keyspace)
             keyspace.expireStep(now: now, limit: 10)
-            #expect(Self.tokens(keyspace) == left)
-            #expect(takeChanges(of: &keyspace).map(\.key) == (left == before ? [] : [Self.key]))
+            expect(Self.tokens(keyspace), equals: left)
+            expect(
+                takeChanges(of: &keyspace).map(\.key), equals: (left == before ? [] : [Self.key]))
         }
-        #expect(keyspace.keyCount == 0)
-        #expect(keyspace.deadlineCount == 0)
+        expect(keyspace.keyCount, equals: 0)
+        expect(keyspace.deadlineCount, equals: 0)
     }
 
     @Test("a holder that was renewed goes when its new time ends", arguments: [50, 300] as [Int64])
@@ -50,21 +52,22 @@ import Testing
         var keyspace = Self.make(ends: [100, 200])
         var place = keyspace.locate(Self.key.span, now: 0)
         var lock = LockValue(keyspace.bytes(at: place))
-        lock.setEnd(end, of: try #require(lock.summary(for: Span()).own))
+        lock.setEnd(end, of: try require(lock.summary(for: Span()).own))
         keyspace.setBytes(
             lock.bytes.span, .lock, of: Self.key.span, at: &place, deadline: lock.end)
         for now in [49, 50, 100, 200, 300] as [Int64] {
             keyspace.expireStep(now: now, limit: 10)
-            #expect(
-                Self.tokens(keyspace) == (now < end ? [1] : []) + (now < 200 ? [2] : []), "\(now)")
+            expect(
+                Self.tokens(keyspace), equals: (now < end ? [1] : []) + (now < 200 ? [2] : []),
+                "\(now)")
         }
     }
 
     @Test("a snapshot holds them") func snapshots() throws {
         var keyspace = Self.make(ends: [300, 100])
         var copy = try restored(snapshot(of: &keyspace), hashSecret: 1)
-        #expect(copy.stateHash() == keyspace.stateHash())
+        expect(copy.stateHash(), equals: keyspace.stateHash())
         copy.expireStep(now: 100, limit: 10)
-        #expect(Self.tokens(copy) == [1])
+        expect(Self.tokens(copy), equals: [1])
     }
 }

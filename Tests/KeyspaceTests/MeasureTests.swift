@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Testing
 
@@ -19,9 +20,9 @@ import Testing
             keyspace.remove(&place)
             keyspace.setString(value.span, of: key.span, at: &place, deadline: Keyspace.noDeadline)
             let forever = byteCount(of: "key", in: keyspace)
-            #expect(count + 3..<count + 64 ~= forever)
+            expect(count + 3..<count + 64 ~= forever)
             keyspace.setDeadline(1000, at: &place)
-            #expect(byteCount(of: "key", in: keyspace) > forever)
+            expect(byteCount(of: "key", in: keyspace), above: forever)
         }
     }
 
@@ -35,12 +36,12 @@ import Testing
             keyspace.setField(name.span, to: name.span, of: key.span, at: &place)
         }
         let all = byteCount(of: "hash", in: keyspace)
-        #expect(20_000..<120_000 ~= all)
-        #expect(byteCount(of: "hash", in: keyspace, samples: 5) == all)
+        expect(20_000..<120_000 ~= all)
+        expect(byteCount(of: "hash", in: keyspace, samples: 5), equals: all)
         let large = [UInt8](repeating: 1, count: 50_000)
         var place = keyspace.locate(key.span, now: 0)
         keyspace.setField(large.span, to: large.span, of: key.span, at: &place)
-        #expect(byteCount(of: "hash", in: keyspace, samples: 5) < all + 100)
-        #expect(byteCount(of: "hash", in: keyspace) > all + 100_000)
+        expect(byteCount(of: "hash", in: keyspace, samples: 5), below: all + 100)
+        expect(byteCount(of: "hash", in: keyspace), above: all + 100_000)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -47,8 +48,8 @@ import Testing
         var keyspace = Keyspace(hashSecret: 9)
         Self.add(0..<3000, tag: tag, to: &keyspace)
         let keys = Self.walk(&keyspace, count: count) { _, _ in }
-        #expect(keys.count == 3000)
-        #expect(Set(keys).count == 3000)
+        expect(keys.count, equals: 3000)
+        expect(Set(keys).count, equals: 3000)
     }
 
     @Test("one step without a bound answers all keys, as KEYS needs", arguments: ["{t}", "k"])
@@ -60,7 +61,7 @@ import Testing
         let next = keyspace.scan(
             from: .beginning, in: Self.allSlots, budget: &budget, filter: ScanFilter(), now: 0,
             into: &keys)
-        #expect(next == nil && Set(keys).count == 3000)
+        expect(next == nil && Set(keys).count == 3000)
     }
 
     @Test(
@@ -83,7 +84,7 @@ import Testing
         }
         let found = Set(keys)
         for number in 0..<500 {
-            #expect(found.contains([UInt8]("\(tag)\(number)".utf8)), "\(tag)\(number)")
+            expect(found.contains([UInt8]("\(tag)\(number)".utf8)), "\(tag)\(number)")
         }
     }
 
@@ -100,7 +101,7 @@ import Testing
         let cursor = keyspace.scan(
             from: ScanCursor(rawValue: 0), in: Self.allSlots, budget: &budget, filter: ScanFilter(),
             now: 0, into: &keys)
-        var next = try #require(cursor).rawValue
+        var next = try require(cursor).rawValue
         while next != 0 {
             var page = ScanBudget(keyCount: 50)
             next =
@@ -108,15 +109,15 @@ import Testing
                     from: ScanCursor(rawValue: next), in: Self.allSlots, budget: &page,
                     filter: ScanFilter(), now: 0, into: &keys)?.rawValue ?? 0
         }
-        #expect(Set(keys).count == 2000)
+        expect(Set(keys).count, equals: 2000)
         other.removeAll()
     }
 
     @Test("a cursor fits a signed integer and comes back whole", arguments: [0, 1, 9000, 16383])
     func cursors(slot: UInt16) {
         let cursor = ScanCursor(slot: SlotID(slot))
-        #expect(cursor.rawValue < 1 << 62)
-        #expect(ScanCursor(rawValue: cursor.rawValue) == cursor)
+        expect(cursor.rawValue, below: 1 << 62)
+        expect(ScanCursor(rawValue: cursor.rawValue), equals: cursor)
     }
 
     @Test("filters by type, pattern and deadline") func filters() {
@@ -134,12 +135,12 @@ import Testing
                 now: now, into: &keys)
             return next == nil ? keys.count : -1
         }
-        #expect(count(ScanFilter()) == 21)
-        #expect(count(ScanFilter(), now: 100) == 20)
-        #expect(count(ScanFilter(type: .only(.hash))) == 1)
-        #expect(count(ScanFilter(type: .nothing)) == 0)
-        #expect(
-            count(ScanFilter(pattern: GlobPattern([UInt8]("s1?".utf8).span), type: .only(.string)))
-                == 10)
+        expect(count(ScanFilter()), equals: 21)
+        expect(count(ScanFilter(), now: 100), equals: 20)
+        expect(count(ScanFilter(type: .only(.hash))), equals: 1)
+        expect(count(ScanFilter(type: .nothing)), equals: 0)
+        expect(
+            count(ScanFilter(pattern: GlobPattern([UInt8]("s1?".utf8).span), type: .only(.string))),
+            equals: 10)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -67,7 +68,7 @@ import Testing
             "01", "81040000007b747d62005039278c040000", "040000007b747d62",
             "08", "0300000000000000",
         ]
-        #expect(hex == expected.joined())
+        expect(hex, equals: expected.joined())
     }
 
     /// A hash of whose fields one has a deadline, and a large one.
@@ -96,7 +97,7 @@ import Testing
         let text = hex(bytes)
         for part in [small, large, rest] {
             let isThere = text.contains(part)
-            #expect(isThere, "\(part)")
+            expect(isThere, "\(part)")
         }
     }
 
@@ -108,7 +109,7 @@ import Testing
         let rest: [UInt8] = [4, 3, 0, 0, 0, 7, 7, 7, 7]
         let end: [UInt8] = [8, 1, 0, 0, 0, 0, 0, 0, 0]
         let isEqual = snapshot(of: &keyspace) == key + first + rest + end
-        #expect(isEqual)
+        expect(isEqual)
     }
 
     @Test("the state's hash never changes: nodes of two versions compare theirs")
@@ -119,21 +120,21 @@ import Testing
             Self.setField("a", [1], of: key, in: &keyspace)
             Self.setField("b", [2], deadline: deadline, of: key, in: &keyspace)
         }
-        #expect(keyspace.stateHash() == 0x6E36_57CB_7732_7599)
+        expect(keyspace.stateHash(), equals: 0x6E36_57CB_7732_7599)
     }
 
     @Test("there is room for the number of every type", arguments: ValueType.allCases)
     func typeNumbers(type: ValueType) {
-        #expect(1...31 ~= type.rawValue)
+        expect(1...31 ~= type.rawValue)
     }
 
     @Test("every shorter one is refused") func truncation() {
         for bytes in [Self.small(), Self.large(), Self.timed()] {
             let step = max(1, bytes.count / 400)
             for count in stride(from: 0, to: bytes.count, by: step) {
-                #expect(Self.failure(Array(bytes.prefix(count))) != nil, "\(count) bytes")
+                expect(Self.failure(Array(bytes.prefix(count))) != nil, "\(count) bytes")
             }
-            #expect(Self.failure(bytes) == nil)
+            expectNil(Self.failure(bytes))
         }
     }
 
@@ -146,7 +147,9 @@ import Testing
             for bit: UInt8 in [1, 16, 128] {
                 var changed = bytes
                 changed[index] ^= bit
-                if let hash = try? Self.stateHash(changed) { #expect(hash != state, "\(index)") }
+                if let hash = try? Self.stateHash(changed) {
+                    expect(hash, differsFrom: state, "\(index)")
+                }
             }
         }
     }
@@ -246,6 +249,6 @@ import Testing
             (largeHash + [1, 1] + text("l") + text("v") + [5] + fields, "count of fields"),
             (largeHash + [1, 1] + text("l") + text("v") + [6] + text("f") + [7], "second key"),
         ]
-        for (bytes, expected) in cases { #expect(Self.failure(bytes) == expected, "\(bytes)") }
+        for (bytes, expected) in cases { expect(Self.failure(bytes), equals: expected, "\(bytes)") }
     }
 }

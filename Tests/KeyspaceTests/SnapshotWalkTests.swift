@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -64,10 +65,10 @@ import Testing
         "holds the state of when it began", arguments: 1...24 as ClosedRange<UInt64>, [1, 30])
     func consistency(seed: UInt64, changesAtOnce: Int) throws {
         let outcome = try Self.live(seed: seed, changesAtOnce: changesAtOnce)
-        #expect(outcome.snapshotCount == 6)
-        #expect(outcome.wrongCount == 0)
-        #expect(outcome.wrongDigestCount == 0)
-        #expect(outcome.isModelled)
+        expect(outcome.snapshotCount, equals: 6)
+        expect(outcome.wrongCount, equals: 0)
+        expect(outcome.wrongDigestCount, equals: 0)
+        expect(outcome.isModelled)
     }
 
     @Test("every difference shows in the digest", arguments: 0..<8) func digests(change: Int) throws
@@ -89,8 +90,8 @@ import Testing
             try digest.take(snapshot(of: &keyspace))
             return digest.value
         }
-        #expect(try digest(changed: false) == digest(changed: false))
-        #expect(try digest(changed: false) != digest(changed: true))
+        try expect(digest(changed: false), equals: digest(changed: false))
+        try expect(digest(changed: false), differsFrom: digest(changed: true))
     }
 
     /// One small change.
@@ -121,7 +122,7 @@ import Testing
             wrongCount +=
                 try Self.live(seed: seed, changesAtOnce: 30, missesChangedKeys: true).wrongCount
         }
-        #expect(wrongCount > 8)
+        expect(wrongCount, above: 8)
     }
 
     private static func field(_ number: Int) -> [UInt8] { [UInt8]("f\(number)".utf8) }
@@ -153,11 +154,11 @@ import Testing
             }
         }
         // The key alone.
-        #expect(keyspace.snapshotOutputByteCount < 20)
+        expect(keyspace.snapshotOutputByteCount, below: 20)
         while !keyspace.continueSnapshot(byteBudget: 500) {}
         let copy = try restored(keyspace.takeSnapshotOutput(), hashSecret: 3)
-        #expect(copy.stateHash() == expected)
-        #expect(keyspace.stateHash() != expected)
+        expect(copy.stateHash(), equals: expected)
+        expect(keyspace.stateHash(), differsFrom: expected)
     }
 
     @Test("a change of deadlines in a large hash copies nothing, and the old ones are written")
@@ -180,7 +181,7 @@ import Testing
             // Some are written already, some have a deadline, some change twice, some go.
             setDeadlines(stride(from: 0, to: 10_000, by: 2)) { Int64($0 + round) }
             setDeadlines(stride(from: 0, to: 10_000, by: 8)) { _ in Keyspace.noDeadline }
-            #expect(keyspace.byteCount == byteCount)
+            expect(keyspace.byteCount, equals: byteCount)
             for number in stride(from: round, to: 10_000, by: 2000) {
                 var place = keyspace.locate(key.span, now: 0)
                 keyspace.setField(
@@ -191,8 +192,8 @@ import Testing
             }
             while !keyspace.continueSnapshot(byteBudget: 500) {}
             let copy = try restored(keyspace.takeSnapshotOutput(), hashSecret: 3)
-            #expect(copy.stateHash() == expected)
-            #expect(keyspace.stateHash() != expected)
+            expect(copy.stateHash(), equals: expected)
+            expect(keyspace.stateHash(), differsFrom: expected)
         }
     }
 
@@ -211,21 +212,21 @@ import Testing
         keyspace.setString(
             [UInt8](repeating: 1, count: 100_000).span, of: key.span, at: &place,
             deadline: Keyspace.noDeadline)
-        #expect(copied(upTo: 1, from: 0) == 0)
-        #expect(copied(upTo: 100_020, from: 100_000) == 100_000)
+        expect(copied(upTo: 1, from: 0), equals: 0)
+        expect(copied(upTo: 100_020, from: 100_000), equals: 100_000)
         keyspace.append(byte.span, to: key.span, at: &place)
         keyspace.append([UInt8](repeating: 1, count: 19).span, to: key.span, at: &place)
-        #expect(copied(upTo: 100_030, from: 100_020) == 0)
+        expect(copied(upTo: 100_030, from: 100_020), equals: 0)
         // The snapshot has not come to it; then it is writing it, and has what it needs.
         keyspace.beginSnapshot()
-        #expect(copied(upTo: 1, from: 0) == 100_020)
-        #expect(copied(upTo: 100_030, from: 100_020) == 0)
+        expect(copied(upTo: 1, from: 0), equals: 100_020)
+        expect(copied(upTo: 100_030, from: 100_020), equals: 0)
         _ = keyspace.continueSnapshot(byteBudget: 1)
-        #expect(copied(upTo: 1, from: 0) == 100_020)
+        expect(copied(upTo: 1, from: 0), equals: 100_020)
         overwrite()
-        #expect(copied(upTo: 1, from: 0) == 0)
+        expect(copied(upTo: 1, from: 0), equals: 0)
         while !keyspace.continueSnapshot(byteBudget: 500) {}
-        #expect(copied(upTo: 1, from: 0) == 0)
+        expect(copied(upTo: 1, from: 0), equals: 0)
     }
 
     @Test("no step writes much more than it may") func slices() {
@@ -240,10 +241,10 @@ import Testing
         keyspace.beginSnapshot()
         var stepCount = 0
         while !keyspace.continueSnapshot(byteBudget: 4096) {
-            #expect(keyspace.takeSnapshotOutput().count <= 4096 + (20 << 10))
+            expect(keyspace.takeSnapshotOutput().count, atMost: 4096 + (20 << 10))
             stepCount += 1
         }
-        #expect(stepCount > 250)
+        expect(stepCount, above: 250)
     }
 
     @Test("what is removed is freed a part at a time") func freeing() {
@@ -251,13 +252,13 @@ import Testing
         var keyspace = Self.wideHash(key, count: 1000)
         var place = keyspace.locate(key.span, now: 0)
         keyspace.remove(&place)
-        #expect(keyspace.byteCount == 0)
+        expect(keyspace.byteCount, equals: 0)
         var stepCount = 0
         while keyspace.hasGarbage {
             keyspace.freeSome(limit: 10)
             stepCount += 1
         }
-        #expect(stepCount > 90)
+        expect(stepCount, above: 90)
         for number in 0..<1000 {
             let name = Self.field(number)
             var place = keyspace.locate(name.span, now: 0)
@@ -265,12 +266,12 @@ import Testing
                 name.span, of: name.span, at: &place, deadline: Keyspace.noDeadline)
         }
         keyspace.removeAll()
-        #expect(keyspace.keyCount == 0)
+        expect(keyspace.keyCount, equals: 0)
         stepCount = 0
         while keyspace.hasGarbage {
             keyspace.freeSome(limit: 10)
             stepCount += 1
         }
-        #expect(stepCount > 90)
+        expect(stepCount, above: 90)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -10,9 +11,9 @@ import Testing
             block.prepare(byteCount: 1000, upTo: 10)
             block.prepare(byteCount: 1000, upTo: 1000)
             let taken = unsafe block.take(needed)
-            #expect(unsafe (taken != nil) == isTaken)
+            unsafe expect((taken != nil), equals: isTaken)
             let again = unsafe block.take(needed)
-            #expect(unsafe again == nil)
+            unsafe expectNil(again)
             unsafe taken?.deallocate()
         }
     }
@@ -28,9 +29,9 @@ import Testing
             var place = keyspace.locate(key.span, now: 0)
             keyspace.setString(value.span, of: key.span, at: &place, deadline: Keyspace.noDeadline)
             keyspace.append([9].span, to: key.span, at: &place)
-            #expect([UInt8](copying: keyspace.string(at: place)) == value + [9])
+            expect([UInt8](copying: keyspace.string(at: place)), equals: value + [9])
             keyspace.remove(&place)
         }
-        #expect(keyspace.keyCount == 0)
+        expect(keyspace.keyCount, equals: 0)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -70,12 +71,12 @@ import Testing
             repeat {
                 let charges = (busy.step(), idle.step())
                 let areSound = [busy.isSound, idle.isSound]
-                try #require(charges.0 == charges.1 && areSound == [true, true])
+                try require(charges.0 == charges.1 && areSound == [true, true])
                 if !isDone { isDone = busy.keyspace.continueSnapshot(byteBudget: 30_000) }
             } while !isDone
             let written = try restored(busy.keyspace.takeSnapshotOutput(), hashSecret: 2)
                 .stateHash()
-            try #require(written == expected)
+            try require(written == expected)
         }
     }
 
@@ -88,6 +89,6 @@ import Testing
             replica.keyspace.splice(1..<1, with: Self.key.span, at: &place)
             if !replica.keyspace.presentEntry(place).isSame(as: before) { copyCount += 1 }
         }
-        #expect(copyCount < 10)
+        expect(copyCount, below: 10)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -23,19 +24,19 @@ import Testing
             if seed % 2 == 0 { _ = snapshot(of: &exercise.keyspace) }
             let (keyCount, byteCount) = (exercise.keyspace.keyCount, exercise.keyspace.byteCount)
             var other = Self.split(&exercise.keyspace, at: slot, limit: 1 + Int(seed))
-            #expect(exercise.keyspace.keyCount + other.keyCount == keyCount)
-            #expect(exercise.keyspace.byteCount + other.byteCount == byteCount)
+            expect(exercise.keyspace.keyCount + other.keyCount, equals: keyCount)
+            expect(exercise.keyspace.byteCount + other.byteCount, equals: byteCount)
             if isUpper { swap(&exercise.keyspace, &other) }
             exercise.model.records = exercise.model.records.filter {
                 (SlotID(key: $0.key.span).rawValue >= slot) == isUpper
             }
-            #expect(exercise.agrees() == true)
+            expect(exercise.agrees(), equals: true)
             let copy = try restored(snapshot(of: &exercise.keyspace), hashSecret: 5)
-            #expect(copy.stateHash() == exercise.keyspace.stateHash())
+            expect(copy.stateHash(), equals: exercise.keyspace.stateHash())
             for _ in 0..<1000 { exercise.step() }
-            #expect(exercise.agrees() == true)
+            expect(exercise.agrees(), equals: true)
             other.expireStep(now: .max - 1, limit: .max)
-            #expect(other.deadlineCount == 0)
+            expect(other.deadlineCount, equals: 0)
         }
     }
 
@@ -50,9 +51,9 @@ import Testing
         }
         var cursor = keyspace.beginSplit(at: SlotID(1), into: &heir)
         let isDone = keyspace.continueSplit(&cursor, into: &heir, limit: 100)
-        #expect(!isDone && (100...164).contains(heir.keyCount) && heir.deadlineCount == 0)
+        expect(!isDone && (100...164).contains(heir.keyCount) && heir.deadlineCount == 0)
         while !keyspace.continueSplit(&cursor, into: &heir, limit: 100) {}
-        #expect(keyspace.memoryByteCount == 0 && keyspace.earliestDeadlineBound == nil)
-        #expect(heir.deadlineCount == 10_000 && heir.expiringKeyCount == 10_000)
+        expect(keyspace.memoryByteCount == 0 && keyspace.earliestDeadlineBound == nil)
+        expect(heir.deadlineCount == 10_000 && heir.expiringKeyCount == 10_000)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -33,22 +34,22 @@ import Testing
         var ids: [StreamID] = []
         for number in 0..<20_000 {
             let id = keyspace[stream].schedule(Self.fields(), at: 5000)
-            #expect(id.sequence == UInt64(number))
+            expect(id.sequence, equals: UInt64(number))
             ids.append(id)
         }
-        #expect(ids.last?.milliseconds ?? 0 < 5300)
-        #expect(keyspace.earliestDeadlineBound == 5000)
-        #expect(keyspace.expireStep(now: 4999, limit: 1000) == 0)
+        expect(ids.last?.milliseconds ?? 0, below: 5300)
+        expect(keyspace.earliestDeadlineBound, equals: 5000)
+        expect(keyspace.expireStep(now: 4999, limit: 1000), equals: 0)
         var stepCount = 0
         while keyspace.earliestDeadlineBound != nil, stepCount < 100 {
             let doneCount = keyspace.expireStep(now: 6000, limit: 1000)
-            #expect(doneCount < 1200)
+            expect(doneCount, below: 1200)
             stepCount += 1
         }
-        #expect(18...22 ~= stepCount)
+        expect(18...22 ~= stepCount)
         let place = keyspace.locate(Self.key.span, now: 6000)
         let found = Self.ids(keyspace[keyspace.findStream(at: place)])
-        #expect(found == ids.sorted())
+        expect(found, equals: ids.sorted())
     }
 
     @Test("large entries have a millisecond of their own, and more") func large() {
@@ -57,9 +58,9 @@ import Testing
         let times = (0..<4).map { _ in
             keyspace[stream].schedule(Self.fields(byteCount: 250_000), at: 100).milliseconds
         }
-        #expect(times == [100, 102, 104, 107])
-        #expect(keyspace[stream].schedule(Self.fields(), at: 99).milliseconds == 99)
-        #expect(keyspace[stream].schedule(Self.fields(), at: 120).milliseconds == 120)
+        expect(times, equals: [100, 102, 104, 107])
+        expect(keyspace[stream].schedule(Self.fields(), at: 99).milliseconds, equals: 99)
+        expect(keyspace[stream].schedule(Self.fields(), at: 120).milliseconds, equals: 120)
     }
 
     private static func every(
@@ -84,9 +85,9 @@ import Testing
         keyspace.expireStep(now: now, limit: 1000)
         let place = keyspace.locate(Self.key.span, now: now)
         let stream = keyspace.findStream(at: place)
-        #expect(Self.ids(keyspace[stream]).map(\.milliseconds) == expected)
+        expect(Self.ids(keyspace[stream]).map(\.milliseconds), equals: expected)
         let next = keyspace[stream].findRecurring(Self.key.span)
-        #expect(next?.milliseconds == UInt64((now / period + 1) * period))
+        expect(next?.milliseconds, equals: UInt64((now / period + 1) * period))
     }
 
     @Test("what is due already still comes when its series is stopped") func stop() throws {
@@ -95,14 +96,14 @@ import Testing
             _ = Self.every(1000, in: &keyspace)
             let stream = keyspace.findStream(at: keyspace.locate(Self.key.span, now: now))
             let found = keyspace[stream].findRecurring(Self.key.span)
-            let next = try #require(found)
+            let next = try require(found)
             keyspace[stream].stop(next, now: now)
-            #expect(keyspace[stream].findRecurring(Self.key.span) == nil)
-            #expect(keyspace[stream].scheduledCount == count)
+            expectNil(keyspace[stream].findRecurring(Self.key.span))
+            expect(keyspace[stream].scheduledCount, equals: count)
             keyspace.expireStep(now: 9000, limit: 1000)
             let place = keyspace.locate(Self.key.span, now: 9000)
-            #expect(keyspace[keyspace.findStream(at: place)].count == count)
-            #expect(keyspace.earliestDeadlineBound == nil)
+            expect(keyspace[keyspace.findStream(at: place)].count, equals: count)
+            expectNil(keyspace.earliestDeadlineBound)
         }
     }
 
@@ -114,12 +115,12 @@ import Testing
             _ = keyspace[stream].schedule(Self.fields(), at: 5000 + Int64(number))
         }
         let copy = try restored(snapshot(of: &keyspace), hashSecret: 2)
-        #expect(copy.stateHash() == keyspace.stateHash())
-        #expect(copy.earliestDeadlineBound == 1000)
+        expect(copy.stateHash(), equals: keyspace.stateHash())
+        expect(copy.earliestDeadlineBound, equals: 1000)
         let found = copy.findStream(at: copy.locate(Self.key.span, now: 0))
         let recurring = copy[found].findRecurring(Self.key.span)
-        let next = try #require(recurring)
-        #expect(copy[found].recurrence(of: next) == recurrence)
-        #expect(copy[found].scheduledCount == 301)
+        let next = try require(recurring)
+        expect(copy[found].recurrence(of: next), equals: recurrence)
+        expect(copy[found].scheduledCount, equals: 301)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -7,7 +8,7 @@ import Testing
         for number in 0..<UInt16(SlotID.count) {
             let key = [UInt8(ascii: "{")] + SlotID(number).shortestTag + [UInt8(ascii: "}"), 1]
             let slot = SlotID(key: key.span)
-            #expect(slot == SlotID(number))
+            expect(slot, equals: SlotID(number))
         }
     }
 
@@ -20,10 +21,10 @@ import Testing
         let slots = (0..<count).map {
             Int(SlotID(key: sharding.key(of: $0, home: home).span).rawValue)
         }
-        #expect(slots[0] == 16000)
+        expect(slots[0], equals: 16000)
         for (one, next) in zip(slots, slots.dropFirst()) {
             let distance = (next - one + SlotID.count) % SlotID.count
-            #expect(abs(distance - SlotID.count / count) <= 1)
+            expect(abs(distance - SlotID.count / count), atMost: 1)
         }
         var dead = sharding
         dead.holdsDeadLetters = true
@@ -32,10 +33,10 @@ import Testing
             [sharding, dead, later].map { $0.key(of: 0, home: home) }
             + [sharding.key(of: 0, home: SlotID(1))]
         let areHidden = keys.allSatisfy { PartitionKey.isOne($0.span) }
-        #expect(Set(keys).count == 4 && areHidden)
+        expect(Set(keys).count == 4 && areHidden)
         let first = keys[0]
         let deadKey = Keyspace.deadLetterKey(of: first.span)
-        #expect(deadKey == keys[1])
+        expect(deadKey, equals: keys[1])
     }
 
     @Test("have IDs that end with their numbers, and never go back") func numbering() {
@@ -48,13 +49,13 @@ import Testing
                 now += Int64(generator.below(3)) - 1
                 if generator.chance(percent: 20) {
                     let id = StreamID(UInt64(now), UInt64(generator.below(3000)))
-                    #expect(stream.raiseLastID(to: id) == max(stream.lastID, id))
+                    expect(stream.raiseLastID(to: id), equals: max(stream.lastID, id))
                 }
                 guard let id = stream.nextID(now: now) else {
                     Issue.record("no ID at \(now)")
                     return
                 }
-                #expect(id > stream.lastID && id.sequence % 1000 == UInt64(partition))
+                expect(id > stream.lastID && id.sequence % 1000 == UInt64(partition))
                 var fields = StreamFields()
                 fields.append([1].span, [2].span)
                 stream.append(id, fields)
@@ -68,9 +69,9 @@ import Testing
         var fields = StreamFields()
         fields.append([1].span, [2].span)
         let id = stream.schedule(fields, at: 500)
-        #expect(id == StreamID(500, 3))
-        #expect(stream.raiseLastID(to: StreamID(900, 0)) == StreamID(498, .max))
-        #expect(stream.nextID(now: 700) == StreamID(499, 3))
+        expect(id, equals: StreamID(500, 3))
+        expect(stream.raiseLastID(to: StreamID(900, 0)), equals: StreamID(498, .max))
+        expect(stream.nextID(now: 700), equals: StreamID(499, 3))
     }
 
     @Test("are no keys for clients, and are in snapshots with their numbers") func hidden() throws {
@@ -93,29 +94,29 @@ import Testing
         keyspace.setBytes(
             value.span, .sharding, of: name.span, at: &own, deadline: Keyspace.noDeadline)
         func check(_ keyspace: borrowing Keyspace) {
-            #expect(keyspace.shownKeyCount == 1 && keyspace.keyCount == 3)
-            #expect(keyspace.shardedStreamCount == 1)
+            expect(keyspace.shownKeyCount == 1 && keyspace.keyCount == 3)
+            expect(keyspace.shardedStreamCount, equals: 1)
             var found: [[UInt8]] = []
             var budget = ScanBudget(keyCount: 100)
             _ = keyspace.scan(
                 from: .beginning, budget: &budget, filter: ScanFilter(type: .only(.stream)), now: 0,
                 into: &found)
-            #expect(found == [[9]])
+            expect(found, equals: [[9]])
             var generator = SeededGenerator(seed: 1)
-            #expect(keyspace.randomKey(now: 0, from: &generator).key == [9])
+            expect(keyspace.randomKey(now: 0, from: &generator).key, equals: [9])
         }
         check(keyspace)
         let copy = try restored(snapshot(of: &keyspace), hashSecret: 1)
         check(copy)
-        #expect(copy.stateHash() == keyspace.stateHash())
+        expect(copy.stateHash(), equals: keyspace.stateHash())
         for (number, key) in keys.enumerated() {
             let partition = copy[copy.findStream(at: copy.locate(key.span, now: 0))].partition
-            #expect(partition == number)
+            expect(partition, equals: number)
         }
         for key in keys + [name] {
             var place = keyspace.locate(key.span, now: 0)
             keyspace.remove(&place)
         }
-        #expect(keyspace.shownKeyCount == 0 && keyspace.shardedStreamCount == 0)
+        expect(keyspace.shownKeyCount == 0 && keyspace.shardedStreamCount == 0)
     }
 }

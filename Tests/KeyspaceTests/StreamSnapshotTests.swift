@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -104,8 +105,8 @@ import Testing
             "c80103", "0502bc050100", "6403", "0500d7040100",
             "080100000000000000",
         ]
-        #expect(Self.hexadecimalText(bytes) == expected.joined())
-        #expect(keyspace.stateHash() == 12_618_524_993_069_133_218)
+        expect(Self.hexadecimalText(bytes), equals: expected.joined())
+        expect(keyspace.stateHash(), equals: 12_618_524_993_069_133_218)
     }
 
     private static func failure(_ bytes: [UInt8]) -> String? {
@@ -133,9 +134,9 @@ import Testing
     @Test("every shorter one is refused", arguments: 0..<4) func truncation(sample: Int) {
         let bytes = Self.samples[sample]
         for count in stride(from: 0, to: bytes.count, by: max(1, bytes.count / 400)) {
-            #expect(Self.failure(Array(bytes.prefix(count))) != nil, "\(count) bytes")
+            expect(Self.failure(Array(bytes.prefix(count))) != nil, "\(count) bytes")
         }
-        #expect(Self.failure(bytes) == nil)
+        expectNil(Self.failure(bytes))
     }
 
     @Test("any change of a byte is refused or restores differently", arguments: 0..<4)
@@ -147,7 +148,9 @@ import Testing
             for bit: UInt8 in [1, 16, 128] {
                 var changed = bytes
                 changed[index] ^= bit
-                if let hash = try? Self.stateHash(changed) { #expect(hash != state, "\(index)") }
+                if let hash = try? Self.stateHash(changed) {
+                    expect(hash, differsFrom: state, "\(index)")
+                }
             }
         }
     }
@@ -170,7 +173,7 @@ import Testing
                 }
                 if bytes.isEmpty { bytes = [1] }
             }
-            #expect(Self.failure(bytes) != "another state")
+            expect(Self.failure(bytes), differsFrom: "another state")
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -10,11 +11,11 @@ import Testing
         for _ in 0..<12 {
             for _ in 0..<600 { exercise.step() }
             let agrees = exercise.agrees()
-            #expect(agrees)
+            expect(agrees)
             exercise.keyspace.freeSome(limit: 20)
         }
         exercise.removeAll()
-        #expect(exercise.keyspace.byteCount == 0)
+        expect(exercise.keyspace.byteCount, equals: 0)
         while exercise.keyspace.hasGarbage { exercise.keyspace.freeSome(limit: 50) }
     }
 
@@ -43,12 +44,12 @@ import Testing
                 bytes += records
             }
             let agrees = exercise.agrees()
-            #expect(agrees)
+            expect(agrees)
             var copy = try restored(bytes, hashSecret: seed &+ 1)
-            #expect(copy.stateHash() == expected)
+            expect(copy.stateHash(), equals: expected)
             var atRest = SnapshotDigest(seed: 9)
             try atRest.take(snapshot(of: &copy))
-            #expect(digest.value == atRest.value)
+            expect(digest.value, equals: atRest.value)
         }
     }
 
@@ -71,13 +72,13 @@ import Testing
                 PendingEntry(consumer: numbers[number % 2], deliveryTime: 5, deliveryCount: 1))
         }
         let removedCount = keyspace[stream][group: 0].removeConsumer(numbers[0])
-        #expect(removedCount == 5000)
+        expect(removedCount, equals: 5000)
         func check(_ group: borrowing StreamGroup, from first: Int) {
-            #expect(group.findConsumer([2].span) == nil)
-            #expect(group.pendingCount == (10_000 - first) / 2)
-            #expect(group.pending(id(9998)) == nil)
-            #expect(group.firstPendingID == id(first + 1))
-            #expect(group.lastPendingID == id(9999))
+            expectNil(group.findConsumer([2].span))
+            expect(group.pendingCount, equals: (10_000 - first) / 2)
+            expectNil(group.pending(id(9998)))
+            expect(group.firstPendingID, equals: id(first + 1))
+            expect(group.lastPendingID, equals: id(9999))
             var byID: [StreamID] = []
             group.forEachPending(in: .smallest ... .largest) { id, _ in
                 byID.append(id)
@@ -88,15 +89,15 @@ import Testing
                 byTime.append(id)
                 return true
             }
-            #expect(byID == stride(from: first + 1, to: 10_000, by: 2).map(id))
-            #expect(byTime == byID)
+            expect(byID, equals: stride(from: first + 1, to: 10_000, by: 2).map(id))
+            expect(byTime, equals: byID)
         }
         check(keyspace[stream][group: 0], from: 0)
         let wasThere = keyspace[stream][group: 0].removePending(id(9998))
-        #expect(!wasThere)
+        expect(!wasThere)
         // The same name is another consumer, with another number as long as the old one is needed.
         let again = keyspace[stream][group: 0].addConsumer(one.span, now: 0)
-        #expect(again == 2)
+        expect(again, equals: 2)
         _ = keyspace[stream][group: 0].removeConsumer(again)
 
         var copy = try restored(snapshot(of: &keyspace), hashSecret: 1)
@@ -107,12 +108,12 @@ import Testing
             _ = copy[copyStream][group: 0].removePending(id(number))
         }
         check(copy[copyStream][group: 0], from: 1000)
-        #expect(copy.stateHash() == keyspace.stateHash())
+        expect(copy.stateHash(), equals: keyspace.stateHash())
         let last = keyspace[stream][group: 0].addConsumer(one.span, now: 0)
-        #expect(last == 0)
+        expect(last, equals: 0)
         for number in [last, numbers[1]] { _ = keyspace[stream][group: 0].removeConsumer(number) }
         for _ in 0..<60 { _ = keyspace[stream][group: 0].removePending(id(1)) }
-        #expect(keyspace.byteCount - empty < 1000)
+        expect(keyspace.byteCount - empty, below: 1000)
     }
 
     @Test("what a living stream has removed is freed without a further change")
@@ -139,17 +140,17 @@ import Testing
         }
         fill(from: 1)
         keyspace[stream].removeFirstEntries(19_990)
-        #expect(freeAll() > 10)
+        expect(freeAll(), above: 10)
         // While a snapshot needs it, it stays.
         fill(from: 30_000)
         let expected = keyspace.stateHash()
         keyspace.beginSnapshot()
         keyspace[stream].removeFirstEntries(20_000)
-        #expect(freeAll() == 0)
+        expect(freeAll(), equals: 0)
         while !keyspace.continueSnapshot(byteBudget: 10_000) {}
-        #expect(freeAll() > 10)
+        expect(freeAll(), above: 10)
         let copy = try restored(keyspace.takeSnapshotOutput(), hashSecret: 1)
-        #expect(copy.stateHash() == expected)
+        expect(copy.stateHash(), equals: expected)
     }
 
     /// What doesn't show, such as free numbers of consumers, must come back as well.
@@ -161,14 +162,14 @@ import Testing
         var copy = StreamExercise(seed: seed, hashSecret: 7, entryCount: 100)
         for _ in 0..<4000 { copy.step() }
         copy.keyspace = try restored(snapshot(of: &copy.keyspace), hashSecret: 7)
-        #expect(copy.keyspace.byteCount == exercise.keyspace.byteCount)
+        expect(copy.keyspace.byteCount, equals: exercise.keyspace.byteCount)
         for _ in 0..<20 {
             for _ in 0..<200 {
                 exercise.step()
                 copy.step()
             }
-            #expect(copy.keyspace.stateHash() == exercise.keyspace.stateHash())
-            #expect(copy.keyspace.byteCount == exercise.keyspace.byteCount)
+            expect(copy.keyspace.stateHash(), equals: exercise.keyspace.stateHash())
+            expect(copy.keyspace.byteCount, equals: exercise.keyspace.byteCount)
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -20,7 +21,7 @@ import Testing
         _ = keyspace.scan(
             from: .beginning, in: SlotID(0)...SlotID(0), budget: &budget, filter: ScanFilter(),
             now: 0, into: &keys)
-        #expect(keys.count == count)
+        expect(keys.count, equals: count)
         return keys
     }
 
@@ -44,7 +45,7 @@ import Testing
             Self.set(key, in: &copy)
             if number % 500 == 0 { longest = max(longest, Self.longestRun(copy)) }
         }
-        #expect(longest < 1000)
+        expect(longest, below: 1000)
     }
 
     @Test("a resize ends without further changes, and loses no key") func backgroundResize() {
@@ -55,7 +56,7 @@ import Testing
         for _ in 0..<4 { keyspace.continueResize(bucketCount: 1024) }
         let after = keyspace.tables[0].bucketCount
         let foundCount = keys.count { keyspace.locate($0.span, now: 0).isPresent }
-        #expect(before == 4096 + 8192 && after == 8192 && foundCount == keys.count)
+        expect(before == 4096 + 8192 && after == 8192 && foundCount == keys.count)
     }
 
     @Test("nor do those that are left when a table shrinks", arguments: [false, true])
@@ -68,6 +69,6 @@ import Testing
             keyspace.remove(&place)
             if number % 100 == 0 { longest = max(longest, Self.longestRun(keyspace)) }
         }
-        #expect(longest < 1000)
+        expect(longest, below: 1000)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -46,24 +47,24 @@ import Testing
                 let removed = members.remove(at: random.below(members.count)).number
                 if removed % 2 == 0 { queue.remove(removed) } else { queue.drop(removed) }
                 let (isThere, wasDropped) = (queue.has(removed), queue.wasDropped(removed))
-                #expect(!isThere && wasDropped == (removed % 2 == 1))
+                expect(!isThere && wasDropped == (removed % 2 == 1))
             }
             let key = hashes[random.below(hashes.count)]
             let expected = Self.lines(members, of: key)
             let found = Self.lines(queue, of: key)
             let mayWait = queue.mayWait(for: key)
-            #expect(found == expected)
-            #expect(expected.isEmpty || mayWait)
+            expect(found, equals: expected)
+            expect(expected.isEmpty || mayWait)
         }
         var bytes: [UInt8] = []
         queue.encode(into: &bytes)
         var reader = ByteReader(bytes)
         let read = try WaiterQueue(reading: &reader, of: bytes)
         let (hash, hashRead) = (queue.stateHash(), read.stateHash())
-        #expect(hash == hashRead)
+        expect(hash, equals: hashRead)
         for key in hashes {
             let found = Self.lines(read, of: key)
-            #expect(found == Self.lines(members, of: key))
+            expect(found, equals: Self.lines(members, of: key))
         }
     }
 
@@ -76,7 +77,7 @@ import Testing
         }
         let sessions = (0...1001).compactMap { queue.client(of: $0)?.session }
         let numbers = queue.numbers
-        #expect(sessions == numbers && numbers == (1...10).map { $0 * 97 })
+        expect(sessions == numbers && numbers == (1...10).map { $0 * 97 })
     }
 
     @Test("knows that nobody waits for most keys") func filter() {
@@ -85,6 +86,6 @@ import Testing
         for _ in 0..<10_000 { _ = queue.add(Self.waiter(), keys: [random.next()]) }
         var wrongCount = 0
         for _ in 0..<10_000 where queue.mayWait(for: random.next()) { wrongCount += 1 }
-        #expect(wrongCount < 2000)
+        expect(wrongCount, below: 2000)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Lua
 import RESP
@@ -59,9 +60,9 @@ import Testing
         let used = LuaEngine { _, _ in true }
         for script in try Self.scripts("nasty.txt") {
             let end = try run(script, on: used, garbage: garbage)
-            #expect(end.ending != .answered || end.text.hasPrefix("-"), "\(script)")
+            expect(end.ending != .answered || end.text.hasPrefix("-"), "\(script)")
             let other = try run(script, isAnswered: false, garbage: garbage)
-            #expect(other.ending == end.ending && other.work == end.work, "\(script)")
+            expect(other.ending == end.ending && other.work == end.work, "\(script)")
         }
     }
 
@@ -71,7 +72,7 @@ import Testing
         var lines: [String] = []
         for script in try Self.scripts("compared.txt") {
             let end = try run(script, on: used)
-            #expect(try run(script) == end, "\(script)")
+            try expect(run(script), equals: end, "\(script)")
             lines.append("\(end.work)")
         }
         try compare(lines, withFile: "work.txt")
@@ -83,7 +84,7 @@ import Testing
             try (lines.joined(separator: "\n") + "\n").write(
                 to: file, atomically: true, encoding: .utf8)
         }
-        #expect(try Self.scripts(name) == lines)
+        try expect(Self.scripts(name), equals: lines)
     }
 
     /// The digests are those of release 0.2.0, whose log entries must replay alike. Never regenerate them.
@@ -104,7 +105,7 @@ import Testing
                 digest = (digest ^ UInt64(byte)) &* 0x100_0000_01B3
             }
         }
-        #expect(digest == expected)
+        expect(digest, equals: expected)
     }
 
     @Test(
@@ -115,7 +116,7 @@ import Testing
             "coroutine.resume(coroutine.create(function() while true do end end)) return 1",
         ])
     func caught(script: String) throws {
-        #expect(try run(script, limit: 100_000).ending == .outOfWork)
+        try expect(run(script, limit: 100_000).ending, equals: .outOfWork)
     }
 
     @Test(
@@ -123,7 +124,7 @@ import Testing
         arguments: [LuaEngine.Garbage.kept, .collected])
     func memory(garbage: LuaEngine.Garbage) throws {
         let script = "local t = {} for i = 1, 100 do t[i] = string.rep('x', 1e6) .. i end"
-        #expect(try run(script, limit: 100_000_000, garbage: garbage).ending == .outOfMemory)
+        try expect(run(script, limit: 100_000_000, garbage: garbage).ending, equals: .outOfMemory)
     }
 
     @Test(
@@ -132,15 +133,15 @@ import Testing
             "io", "os", "debug", "require", "dofile", "loadfile", "package", "getfenv", "newproxy",
         ])
     func missing(name: String) throws {
-        #expect(try run("return \(name)").text.contains("nonexistent global variable"))
+        expect(try run("return \(name)").text.contains("nonexistent global variable"))
     }
 
     @Test("keeps nothing of a script for the next one") func forgets() throws {
         let engine = LuaEngine { _, _ in true }
         _ = try run("cjson.encode_number_precision(2) pcall(rawset, string, 'x', 1)", on: engine)
-        #expect(
-            try run("return cjson.encode(1.234) .. tostring(string.x)", on: engine).text
-                == "$8\r\n1.234nil\r\n")
+        try expect(
+            run("return cjson.encode(1.234) .. tostring(string.x)", on: engine).text,
+            equals: "$8\r\n1.234nil\r\n")
     }
 
     // MARK: Garbage collection
@@ -153,7 +154,7 @@ import Testing
         let engine = LuaEngine { _, _ in true }
         for script in try Self.scripts("garbage.txt") {
             let end = try run(script, on: engine, limit: 20_000_000, garbage: garbage)
-            #expect(end.text == ":1\r\n", "\(script)")
+            expect(end.text, equals: ":1\r\n", "\(script)")
         }
     }
 
@@ -162,7 +163,7 @@ import Testing
         let engine = LuaEngine { _, _ in true }
         for script in try Self.scripts("compared.txt") {
             let eager = try run(script, on: engine, limit: 400_000_000, garbage: .collectedEagerly)
-            #expect(try eager.text == run(script, on: engine).text, "\(script)")
+            try expect(eager.text, equals: run(script, on: engine).text, "\(script)")
         }
     }
 
@@ -173,7 +174,7 @@ import Testing
         var lines: [String] = []
         for script in try Self.scripts("compared.txt") + Self.scripts("garbage.txt") {
             let end = try run(script, on: used, garbage: .collected)
-            #expect(try run(script, garbage: .collected) == end, "\(script)")
+            try expect(run(script, garbage: .collected), equals: end, "\(script)")
             lines.append("\(end.work)")
         }
         let reuse = """
@@ -188,7 +189,7 @@ import Testing
             return redis.status_reply(sizes .. ' ' .. table.concat(order, ' '))
             """
         let end = try run(reuse, on: used, garbage: .collected)
-        #expect(try run(reuse, garbage: .collected) == end)
+        try expect(run(reuse, garbage: .collected), equals: end)
         lines.append("\(end.work) \(end.text.dropLast())")
         try compare(lines, withFile: "work-collected.txt")
     }
@@ -206,19 +207,19 @@ import Testing
             "local t, s = {}, ('x'):rep(1e5) for i = 1, 1000 do t[i % 530] = s .. i end",
         ])
     func garbage(script: String) throws {
-        #expect(try run(script, limit: 20_000_000).ending == .outOfMemory)
-        #expect(try run(script, limit: 20_000_000, garbage: .collected).text == "$-1\r\n")
+        try expect(run(script, limit: 20_000_000).ending, equals: .outOfMemory)
+        try expect(run(script, limit: 20_000_000, garbage: .collected).text, equals: "$-1\r\n")
     }
 
     @Test("charges collections, and ends in the middle of one") func chargedCollection() throws {
         let engine = LuaEngine { _, _ in true }
         let script =
             "local t = {} for i = 1, 1e4 do t[i] = {} end for i = 1, 200 do collectgarbage() end"
-        #expect(try run(script, on: engine).ending == .answered)
-        #expect(try run(script, on: engine, garbage: .collected).ending == .outOfWork)
+        try expect(run(script, on: engine).ending, equals: .answered)
+        try expect(run(script, on: engine, garbage: .collected).ending, equals: .outOfWork)
         let next = "collectgarbage() return tostring({}) .. collectgarbage('count')"
-        #expect(
-            try run(next, on: engine, garbage: .collected) == run(next, garbage: .collected))
+        try expect(
+            run(next, on: engine, garbage: .collected), equals: run(next, garbage: .collected))
     }
 
     @Test("traces a library's variables, and resets them for each call") func library() throws {
@@ -233,8 +234,9 @@ import Testing
             """
         let engine = LuaEngine { _, _ in true }
         let first = try run(library, on: engine, garbage: .collectedEagerly, isLibrary: true)
-        #expect(first.text.hasPrefix("-ERR 100old7new7 script: f, "))
-        #expect(try run(library, on: engine, garbage: .collectedEagerly, isLibrary: true) == first)
+        expect(first.text.hasPrefix("-ERR 100old7new7 script: f, "))
+        try expect(
+            run(library, on: engine, garbage: .collectedEagerly, isLibrary: true), equals: first)
     }
 
     /// The first limit suspends the run by its work. With the second, it reaches the smaller memory limit of inline runs.
@@ -258,11 +260,11 @@ import Testing
         }
         let (loop, worker) = (LuaEngine { _, _ in true }, LuaEngine { _, _ in true })
         let (whole, expected) = (try attempt(on: worker), requests)
-        #expect(whole.ending == .answered && expected.count == 140)
+        expect(whole.ending == .answered && expected.count == 140)
         requests = []
-        #expect(try attempt(on: loop, inlineWorkLimit: inlineWorkLimit).ending == .suspended)
+        try expect(attempt(on: loop, inlineWorkLimit: inlineWorkLimit).ending, equals: .suspended)
         worker.resume(loop.takeTranscript())
-        #expect(try attempt(on: worker) == whole)
-        #expect(requests == expected)
+        try expect(attempt(on: worker), equals: whole)
+        expect(requests, equals: expected)
     }
 }

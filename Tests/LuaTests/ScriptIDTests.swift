@@ -1,3 +1,4 @@
+import Expectations
 import Lua
 import Testing
 
@@ -10,7 +11,9 @@ import Testing
                 digits[place] = byte
                 let isDigit = "0123456789abcdefABCDEF".utf8.contains(byte)
                 let found = ScriptID(digits: digits.span)?.digits
-                #expect(found == (isDigit ? digits.map { $0 | 0x20 } : nil), "\(byte) at \(place)")
+                expect(
+                    found, equals: (isDigit ? digits.map { $0 | 0x20 } : nil), "\(byte) at \(place)"
+                )
             }
         }
     }

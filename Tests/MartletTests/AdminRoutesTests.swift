@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import HTTP
 import Primitives
@@ -44,8 +45,8 @@ import Testing
             "node1.example.org", "NODE1.example.org.:443",
         ])
     func own(host: String) async {
-        #expect(await status(request(host: host)) == .accepted)
-        #expect(await status(request("GET", "/topology", host: host)) == .ok)
+        await expect(status(request(host: host)), equals: .accepted)
+        await expect(status(request("GET", "/topology", host: host)), equals: .ok)
     }
 
     @Test(
@@ -56,18 +57,18 @@ import Testing
             nil,
         ])
     func foreign(host: String?) async {
-        #expect(await status(request(host: host)) == .forbidden)
-        #expect(await status(request("GET", "/topology", host: host)) == .forbidden)
+        await expect(status(request(host: host)), equals: .forbidden)
+        await expect(status(request("GET", "/topology", host: host)), equals: .forbidden)
     }
 
     @Test(
         "answers probes and Prometheus by any name", arguments: ["/livez", "/readyz", "/metrics"])
     func probes(path: String) async {
         let expected = await status(request("GET", path, host: "127.0.0.1"))
-        #expect(expected == (path == "/readyz" ? .unavailable : .ok))
+        expect(expected, equals: (path == "/readyz" ? .unavailable : .ok))
         for host in ["evil.example:7080", "node2", nil] {
-            #expect(await status(request("GET", path, host: host)) == expected)
-            #expect(await status(request("HEAD", path + "/", host: host)) == expected)
+            await expect(status(request("GET", path, host: host)), equals: expected)
+            await expect(status(request("HEAD", path + "/", host: host)), equals: expected)
         }
     }
 
@@ -77,15 +78,15 @@ import Testing
         metrics.purpose = .metrics
         for path in ["/livez", "/readyz", "/metrics"] {
             let answer = try? await metrics.answer(request("GET", path, host: "anything"))
-            #expect(answer?.status == (path == "/readyz" ? .unavailable : .ok))
+            expect(answer?.status, equals: (path == "/readyz" ? .unavailable : .ok))
         }
         let others = ["/", "/topology", "/history"].map { request("GET", $0, host: "[::1]") }
         for asked in others + [request(host: "[::1]")] {
             let answer = try? await metrics.answer(asked)
-            #expect(answer?.status == .notFound)
-            #expect(
-                String(decoding: answer?.body ?? [], as: UTF8.self)
-                    == "{\"error\":\"expected one of /livez, /metrics, /readyz\"}\n")
+            expect(answer?.status, equals: .notFound)
+            expect(
+                String(decoding: answer?.body ?? [], as: UTF8.self),
+                equals: "{\"error\":\"expected one of /livez, /metrics, /readyz\"}\n")
         }
     }
 
@@ -93,49 +94,49 @@ import Testing
     func origins() async {
         let host = "localhost:7080"
         for origin in ["http://localhost:7080", "HTTP://LOCALHOST:7080", "https://localhost:7080"] {
-            #expect(await status(request(host: host, origin: origin)) == .accepted)
+            await expect(status(request(host: host, origin: origin)), equals: .accepted)
         }
         for origin in [
             "http://localhost:3000", "http://127.0.0.1:7080", "http://localhost", "null", "",
             "http://evil.example", "localhost:7080", "file://localhost:7080",
         ] {
-            #expect(await status(request(host: host, origin: origin)) == .forbidden)
+            await expect(status(request(host: host, origin: origin)), equals: .forbidden)
         }
     }
 
     @Test("gives the console to its own names only, and lets it ask nobody else")
     func console() async throws {
         for path in ["/", "/history"] {
-            #expect(await status(request("GET", path, host: "evil.example")) == .forbidden)
-            #expect(await status(request("POST", path, host: "[::1]")) == .methodNotAllowed)
+            await expect(status(request("GET", path, host: "evil.example")), equals: .forbidden)
+            await expect(status(request("POST", path, host: "[::1]")), equals: .methodNotAllowed)
         }
         let answer = try await routes.answer(request("GET", "/", host: "localhost:7080"))
         let head = String(decoding: answer.encode(hasBody: false), as: UTF8.self)
-        #expect(head.contains("\r\nContent-Type: text/html; charset=utf-8\r\n"))
-        #expect(
+        expect(head.contains("\r\nContent-Type: text/html; charset=utf-8\r\n"))
+        expect(
             head.contains("\r\nContent-Security-Policy: default-src 'none'; connect-src 'self'; "))
-        #expect(String(decoding: answer.body, as: UTF8.self).hasPrefix("<!doctype html>\n"))
+        expect(String(decoding: answer.body, as: UTF8.self).hasPrefix("<!doctype html>\n"))
     }
 
     @Test("takes JSON that is called so, and says what it expects")
     func contentType() async {
         for type in ["application/json", "Application/JSON ; charset=utf-8"] {
-            #expect(await status(request(host: "[::1]", type: type)) == .accepted)
+            await expect(status(request(host: "[::1]", type: type)), equals: .accepted)
         }
         for type in ["text/plain", "application/x-www-form-urlencoded", "application/jsonx", nil] {
             let refusal = await #expect(throws: HTTPRefusal.self) {
                 try await routes.answer(request(host: "[::1]", type: type))
             }
-            #expect(refusal?.status == .unsupportedMediaType)
-            #expect(refusal?.reason.hasSuffix("expected application/json") == true)
+            expect(refusal?.status, equals: .unsupportedMediaType)
+            expect(refusal?.reason.hasSuffix("expected application/json"), equals: true)
         }
     }
 
     @Test("tells a wrong path from a wrong method")
     func paths() async {
-        #expect(await status(request("GET", "/nothing", host: "[::1]")) == .notFound)
-        #expect(await status(request("POST", "/topology", host: "[::1]")) == .methodNotAllowed)
-        #expect(await status(request("OPTIONS", host: "[::1]")) == .methodNotAllowed)
-        #expect(await status(request("GET", host: "[::1]")) == .methodNotAllowed)
+        await expect(status(request("GET", "/nothing", host: "[::1]")), equals: .notFound)
+        await expect(status(request("POST", "/topology", host: "[::1]")), equals: .methodNotAllowed)
+        await expect(status(request("OPTIONS", host: "[::1]")), equals: .methodNotAllowed)
+        await expect(status(request("GET", host: "[::1]")), equals: .methodNotAllowed)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import martlet
@@ -17,7 +18,7 @@ import Testing
             (["local", "qwertyuiop"], "There is no 'martlet local qwertyuiop'."),
         ])
     func typo(arguments: [String], text: String) {
-        #expect(Martlet.unknownCommand(in: arguments) == text)
+        expect(Martlet.unknownCommand(in: arguments), equals: text)
     }
 
     @Test(
@@ -28,6 +29,6 @@ import Testing
             ["cluster", "replace", "a", "b"], ["local", "kill", "1"],
         ])
     func correct(arguments: [String]) {
-        #expect(Martlet.unknownCommand(in: arguments) == nil)
+        expectNil(Martlet.unknownCommand(in: arguments))
     }
 }

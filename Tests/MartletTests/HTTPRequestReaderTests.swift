@@ -1,3 +1,4 @@
+import Expectations
 import HTTP
 import Testing
 
@@ -28,9 +29,10 @@ import Testing
         expected.origin = "http://a"
         expected.contentType = "application/json"
         expected.body = Array("{\r\n}".utf8)
-        #expect(try read(Self.post, pieceByteCount: byteCount) == expected)
-        #expect(try read(String(Self.post.dropLast()), pieceByteCount: byteCount) == nil)
-        #expect(try read("\r\nGET / HTTP/1.0\n\nGET", pieceByteCount: byteCount)?.method == "GET")
+        try expect(read(Self.post, pieceByteCount: byteCount), equals: expected)
+        try expectNil(read(String(Self.post.dropLast()), pieceByteCount: byteCount))
+        try expect(
+            read("\r\nGET / HTTP/1.0\n\nGET", pieceByteCount: byteCount)?.method, equals: "GET")
     }
 
     @Test(
@@ -48,7 +50,7 @@ import Testing
         ] as [(String, HTTPStatus)])
     func malformed(text: String, status: HTTPStatus) {
         let refusal = #expect(throws: HTTPRefusal.self) { try read(text) }
-        #expect(refusal?.status == status)
+        expect(refusal?.status, equals: status)
     }
 
     @Test(
@@ -65,12 +67,12 @@ import Testing
             return begin + lines + filler + (isOfLines ? ":\r\n" : "") + end
         }
         let limit = HTTPRequestReader.headByteCountLimit
-        #expect(head(limit).utf8.count == limit)
-        #expect(try read(head(limit), pieceByteCount: pieceByteCount)?.method == "GET")
+        expect(head(limit).utf8.count, equals: limit)
+        try expect(read(head(limit), pieceByteCount: pieceByteCount)?.method, equals: "GET")
         let refusal = #expect(throws: HTTPRefusal.self) {
             try read(head(limit + 1), pieceByteCount: pieceByteCount)
         }
-        #expect(refusal?.status == .headTooLarge)
+        expect(refusal?.status, equals: .headTooLarge)
     }
 
     @Test("may have a body of 4 KiB, and a longer one is refused before it is sent")
@@ -78,10 +80,10 @@ import Testing
         func head(_ length: String) -> String { "POST / HTTP/1.1\r\nContent-Length: \(length)\r\n" }
         let limit = HTTPRequestReader.bodyByteCountLimit
         let body = String(repeating: "x", count: limit)
-        #expect(try read(head("\(limit)") + "\r\n" + body)?.body.count == limit)
+        try expect(read(head("\(limit)") + "\r\n" + body)?.body.count, equals: limit)
         for length in ["\(limit + 1)", "10000000000", "99999999999999999999999999"] {
             let refusal = #expect(throws: HTTPRefusal.self) { try read(head(length)) }
-            #expect(refusal?.status == .contentTooLarge)
+            expect(refusal?.status, equals: .contentTooLarge)
         }
     }
 
@@ -92,7 +94,7 @@ import Testing
         let head =
             "HTTP/1.1 405 Method Not Allowed\r\nContent-Type: text/plain\r\nContent-Length: 1\r\n"
             + "Allow: GET\r\nConnection: close\r\n\r\n"
-        #expect(String(decoding: response.encode(), as: UTF8.self) == head + "a")
-        #expect(String(decoding: response.encode(hasBody: false), as: UTF8.self) == head)
+        expect(String(decoding: response.encode(), as: UTF8.self), equals: head + "a")
+        expect(String(decoding: response.encode(hasBody: false), as: UTF8.self), equals: head)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Telemetry
 import Testing
@@ -18,7 +19,7 @@ import Testing
 
     @Test("end before an identifier", arguments: examples) func longest(key: String, label: String)
     {
-        #expect(KeyPrefix.path(of: Array(key.utf8)).label == label)
+        expect(KeyPrefix.path(of: Array(key.utf8)).label, equals: label)
     }
 
     @Test("are printable beginnings of any name") func anyName() {
@@ -29,8 +30,8 @@ import Testing
                 alphabet[generator.below(alphabet.count)]
             }
             for prefix in KeyPrefix.path(of: name) {
-                #expect(name.starts(with: prefix.text.utf8))
-                #expect(prefix.text.utf8.allSatisfy { (0x20...0x7E).contains($0) })
+                expect(name.starts(with: prefix.text.utf8))
+                expect(prefix.text.utf8.allSatisfy { (0x20...0x7E).contains($0) })
             }
         }
     }
@@ -43,9 +44,9 @@ import Testing
             tree.add(
                 PrefixTally(keyCount: 1, names: [number]), at: KeyPrefix.path(of: Array(key.utf8)))
         }
-        #expect(tree.nodeCount <= PrefixTree.nodeLimit)
+        expect(tree.nodeCount, atMost: PrefixTree.nodeLimit)
         let rows = tree.rows.map { "\($0.key.label) \(Int($0.value.keyCount))" }
-        #expect(rows.sorted() == ["(other) \(count - 900)", "cache:* 900"])
+        expect(rows.sorted(), equals: ["(other) \(count - 900)", "cache:* 900"])
     }
 
     private static var samples: KeySamples {
@@ -69,9 +70,9 @@ import Testing
         survey.add(nil, from: NodeID(3))
         let report = survey.report(seconds: 1)
         let rows = report.prefixes.map { "\($0.prefix) \($0.keys) \($0.bytes) \($0.requests)" }
-        #expect(rows == ["ranking 1 500000 0", "cache:* 1000 100000 14"])
-        #expect(report.scannedKeys == 101)
-        #expect(report.incomplete == [NodeID(3).description])
+        expect(rows, equals: ["ranking 1 500000 0", "cache:* 1000 100000 14"])
+        expect(report.scannedKeys, equals: 101)
+        expect(report.incomplete, equals: [NodeID(3).description])
     }
 
     @Test("extrapolate the home shard and the others separately, and count a split shard once")
@@ -93,20 +94,20 @@ import Testing
         ]
         survey.add(samples.encoded, from: NodeID(1))
         let rows = survey.report(seconds: 1).prefixes.map { "\($0.prefix) \($0.keys)" }
-        #expect(rows == ["home:* 5000", "cache:* 1000"])
+        expect(rows, equals: ["home:* 5000", "cache:* 1000"])
     }
 
     @Test("survive corrupt answers, and report truncated ones") func corruption() throws {
         let bytes = Self.samples.encoded
         var reader = ByteReader(bytes)
-        #expect(try KeySamples(reading: &reader) == Self.samples)
+        try expect(KeySamples(reading: &reader), equals: Self.samples)
         var generator = SeededGenerator(seed: 2)
         for length in 1..<bytes.count {
             var (survey, changed) = (PrefixSurvey(), bytes)
             changed[length] = UInt8(generator.below(256))
             survey.add(changed, from: NodeID(1))
             survey.add(Array(bytes[..<length]), from: NodeID(2))
-            #expect(survey.report(seconds: 1).incomplete.contains(NodeID(2).description))
+            expect(survey.report(seconds: 1).incomplete.contains(NodeID(2).description))
         }
     }
 
@@ -116,8 +117,8 @@ import Testing
                 for: DatabaseLoad(byteCount: bytes, processorPercent: percent), memoryLimit: limit
             ).map(\.code)
         }
-        #expect(codes(699, 79, limit: 1000).isEmpty)
-        #expect(codes(700, 0, limit: 1000) == ["database-memory"])
-        #expect(codes(700, 80, limit: nil) == ["database-cpu"])
+        expect(codes(699, 79, limit: 1000).isEmpty)
+        expect(codes(700, 0, limit: 1000), equals: ["database-memory"])
+        expect(codes(700, 80, limit: nil), equals: ["database-cpu"])
     }
 }

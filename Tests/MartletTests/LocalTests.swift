@@ -1,4 +1,5 @@
 import CommandLineSupport
+import Expectations
 import Foundation
 import Glibc
 import Primitives
@@ -21,17 +22,17 @@ struct LocalTests {
                     state.peerPort($0),
                 ]
             }
-            #expect(Set(ports).count == ports.count)
-            #expect(ports.allSatisfy { (1...65535).contains($0) })
+            expect(Set(ports).count, equals: ports.count)
+            expect(ports.allSatisfy { (1...65535).contains($0) })
         }
     }
 
     @Test("the default's first node has the documented ports")
     func defaultPorts() {
         let state = LocalState(basePort: 7000, nodeCount: 3, flags: [])
-        #expect(state.clusterPort(1) == 7000)
-        #expect(state.adminPort(1) == 7080)
-        #expect(state.peerPort(1) == 17000)
+        expect(state.clusterPort(1), equals: 7000)
+        expect(state.adminPort(1), equals: 7080)
+        expect(state.peerPort(1), equals: 17000)
     }
 
     @Test("JSON has every key for every node, with null for what is absent")
@@ -42,9 +43,9 @@ struct LocalTests {
                     number: 1, id: nil, pid: nil, state: .stopped, peerPort: 17000,
                     clusterPort: 7000, plainPort: 7040, adminPort: 7080, dir: "/d/node-1")
             ])
-        #expect(
-            try jsonText(report)
-                == "{\"nodes\":[{\"admin_port\":7080,\"cluster_port\":7000,\"dir\":\"/d/node-1\","
+        try expect(
+            jsonText(report),
+            equals: "{\"nodes\":[{\"admin_port\":7080,\"cluster_port\":7000,\"dir\":\"/d/node-1\","
                 + "\"id\":null,\"number\":1,\"peer_port\":17000,\"pid\":null,\"plain_port\":7040,"
                 + "\"replica_port\":null,\"sentinel_port\":null,\"state\":\"stopped\"}]}")
     }
@@ -53,7 +54,7 @@ struct LocalTests {
     func foreignProcess() {
         let process = NodeProcess(
             pid: ProcessInfo.processInfo.processIdentifier, configuration: "/nowhere/node.toml")
-        #expect(process.state == .gone)
+        expect(process.state, equals: .gone)
     }
 
     @Test("a process counts as running from the moment it is spawned")
@@ -65,8 +66,8 @@ struct LocalTests {
             let process = NodeProcess(pid: pid, configuration: configuration)
             let state = process.state
             process.signal(SIGKILL)
-            #expect(process.wait(seconds: 10, until: { $0 == .gone }))
-            #expect(process.reap() == nil, "an ended child was left behind")
+            expect(process.wait(seconds: 10, until: { $0 == .gone }))
+            expectNil(process.reap(), "an ended child was left behind")
             guard state != .gone else {
                 Issue.record("spawn \(number): \(state)")
                 return
@@ -81,14 +82,14 @@ struct LocalTests {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let cluster = try LocalCluster(
             new: folder, state: LocalState(basePort: 9000, nodeCount: 3, flags: []))
-        #expect(cluster.report.nodes.map(\.state) == [.stopped, .stopped, .stopped])
+        expect(cluster.report.nodes.map(\.state), equals: [.stopped, .stopped, .stopped])
         let attributes = try FileManager.default.attributesOfItem(atPath: folder + "/secret")
-        #expect(attributes[.posixPermissions] as? Int == 0o600)
+        expect(attributes[.posixPermissions] as? Int, equals: 0o600)
         let settings = try NodeSettings.load(file: folder + "/node-2/node.toml")
-        #expect(settings.clusterListen.port == 9001)
-        #expect(settings.cluster.seeds.map(\.port) == [19000, 19001, 19002])
-        #expect(settings.secret?.utf8.count == 64)
-        #expect(settings.nodeName == "node-2")
+        expect(settings.clusterListen.port, equals: 9001)
+        expect(settings.cluster.seeds.map(\.port), equals: [19000, 19001, 19002])
+        expect(settings.secret?.utf8.count, equals: 64)
+        expect(settings.nodeName, equals: "node-2")
     }
 
     @Test("a folder without one is refused by every verb but start")
@@ -96,6 +97,6 @@ struct LocalTests {
         let failure = #expect(throws: CommandFailure.self) {
             _ = try LocalCluster(existing: "/nonexistent")
         }
-        #expect(failure?.status == .usage)
+        expect(failure?.status, equals: .usage)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Logging
 import Primitives
@@ -28,16 +29,16 @@ struct LogTests {
 
     @Test("are for people, with further lines indented")
     func text() {
-        #expect(
-            line(.text, "a\nb")
-                == "1970-01-01T00:00:00.250Z warning a\n    b node=0001 shard=3")
+        expect(
+            line(.text, "a\nb"),
+            equals: "1970-01-01T00:00:00.250Z warning a\n    b node=0001 shard=3")
     }
 
     @Test("are JSON objects, one a line")
     func json() {
-        #expect(
-            line(.json, "a\n\"b\"")
-                == "{\"level\":\"warning\",\"message\":\"a\\n\\\"b\\\"\",\"node\":\"0001\","
+        expect(
+            line(.json, "a\n\"b\""),
+            equals: "{\"level\":\"warning\",\"message\":\"a\\n\\\"b\\\"\",\"node\":\"0001\","
                 + "\"shard\":\"3\",\"time\":\"1970-01-01T00:00:00.250Z\"}")
     }
 }

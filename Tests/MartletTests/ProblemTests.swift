@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Node
 import Testing
@@ -33,31 +34,34 @@ import Testing
     }
 
     @Test("is nothing in a healthy cluster")
-    func health() { #expect(problems { _ in } == []) }
+    func health() { expect(problems { _ in }, equals: []) }
 
     @Test("is a node that doesn't answer, and then a shard that most of its nodes are missing of")
     func silence() throws {
         let one = "warning: db-2 is unreachable: one more node failure loses quorum"
-        #expect(problems { $0.nodes[1].state = "suspect" } == [one])
+        expect(problems { $0.nodes[1].state = "suspect" }, equals: [one])
         var report = healthy()
         report.nodes[1].state = "dead"
         report.nodes[2].state = "left"
         let found = report.findProblems()
-        #expect(
-            found.map(\.what) == [
+        expect(
+            found.map(\.what),
+            equals: [
                 "No key can be read or written: 2 of 2 shards have lost quorum",
                 "db-2 is unreachable", "127.0.0.1:7002 is stopped",
             ])
-        #expect(found.map(\.severity) == [.critical, .warning, .warning])
-        #expect(
-            found[0].advice
-                == "Restart one of these nodes, or restore connectivity to it: db-2, 127.0.0.1:7002."
+        expect(found.map(\.severity), equals: [.critical, .warning, .warning])
+        expect(
+            found[0].advice,
+            equals:
+                "Restart one of these nodes, or restore connectivity to it: db-2, 127.0.0.1:7002."
                 + " If they are running, this node is partitioned: check from another node."
                 + " Only if they are permanently lost: martlet cluster recover")
-        #expect(
-            found[2].advice?.hasSuffix("martlet cluster replace aaaaaa2000000003 NEW-ID") == true)
+        expect(
+            found[2].advice?.hasSuffix("martlet cluster replace aaaaaa2000000003 NEW-ID"),
+            equals: true)
         report.shards[0].replicas.removeLast(2)
-        #expect(report.findProblems()[0].subject == "Some keys can't be read or written")
+        expect(report.findProblems()[0].subject, equals: "Some keys can't be read or written")
     }
 
     @Test("is a release that is older than the cluster's level")
@@ -70,7 +74,7 @@ import Testing
                 $0.cluster.level = cluster
                 $0.nodes[1].level = node
             }
-            #expect(problems == found)
+            expect(problems, equals: found)
         }
     }
 
@@ -79,8 +83,8 @@ import Testing
         var report = healthy()
         report.leaving = [.init(node: report.nodes[1].id, successor: nil, replicas: 2)]
         let problems = report.findProblems(warnings: [ClusterWarning(.logConflict, "text")])
-        #expect(problems.map(\.severity) == [.critical, .warning])
-        #expect(problems.last?.advice?.hasPrefix("Stop it.") == true)
+        expect(problems.map(\.severity), equals: [.critical, .warning])
+        expect(problems.last?.advice?.hasPrefix("Stop it."), equals: true)
     }
 
     @Test("names a new node for one lost node only")
@@ -91,7 +95,7 @@ import Testing
         (new.id, new.name) = ("bbbbbb0000000004", "db-4")
         report.nodes.append(new)
         let advice = report.findProblems().compactMap(\.advice)
-        #expect(advice.count { $0.hasSuffix(" db-4") } == 1)
+        expect(advice.count { $0.hasSuffix(" db-4") }, equals: 1)
     }
 
     @Test("comes with a command that is taken, though two nodes have one name")
@@ -107,18 +111,18 @@ import Testing
             return String(
                 advice[(advice.firstRange(of: "martlet")?.lowerBound ?? advice.endIndex)...])
         }
-        #expect(command() == "martlet cluster replace db-2 db-4")
+        expect(command(), equals: "martlet cluster replace db-2 db-4")
         // An emptied server under its old name.
         report.nodes[3].name = "db-2"
-        #expect(command() == "martlet cluster replace aaaaaa1000000002 bbbbbb0000000004")
+        expect(command(), equals: "martlet cluster replace aaaaaa1000000002 bbbbbb0000000004")
         // Without data, but with a vote that nobody could take.
         for shard in report.shards.indices {
             let gone = report.nodes[1].id
             report.shards[shard].replicas.removeAll { $0.node == gone }
         }
-        #expect(command() == "martlet cluster forget aaaaaa1000000002")
+        expect(command(), equals: "martlet cluster forget aaaaaa1000000002")
         report.nodes.removeLast()
-        #expect(command() == "martlet cluster replace db-2 NEW-ID")
+        expect(command(), equals: "martlet cluster replace db-2 NEW-ID")
     }
 
     @Test("is memory, in time and when writes are refused, with the setting that counts")
@@ -127,9 +131,9 @@ import Testing
         func advice(_ code: ProblemCode) -> String {
             report.findProblems(warnings: [ClusterWarning(code, "text")]).first?.advice ?? ""
         }
-        #expect(advice(.memoryLow).contains("set limits.max-memory and restart"))
+        expect(advice(.memoryLow).contains("set limits.max-memory and restart"))
         report.cluster.maxmemory = 1000
-        #expect(advice(.memoryFull).hasSuffix("currently overrides limits.max-memory."))
+        expect(advice(.memoryFull).hasSuffix("currently overrides limits.max-memory."))
     }
 
     @Test(
@@ -145,7 +149,7 @@ import Testing
         ]
         for (code, severity) in expected {
             let problem = healthy().findProblems(warnings: [ClusterWarning(code, text)]).first
-            #expect(problem?.severity == severity && problem?.code == code.rawValue)
+            expect(problem?.severity == severity && problem?.code == code.rawValue)
         }
     }
 
@@ -154,17 +158,17 @@ import Testing
         let json =
             #"[{"severity":"critical","what":"a"},{"code":"new","severity":"note","what":"b"}]"#
         let found = try JSONDecoder().decode([Problem].self, from: Data(json.utf8))
-        #expect(found.map(\.code) == [nil, "new"])
-        #expect(found.map(\.severity) == [.critical, .note])
+        expect(found.map(\.code), equals: [nil, "new"])
+        expect(found.map(\.severity), equals: [.critical, .note])
     }
 
     @Test("is a removal if the log has its code, or the message of an earlier release")
     func removal() {
-        #expect(LocalCluster.recordsRemoval("any text [node-removed]\n"))
-        #expect(
+        expect(LocalCluster.recordsRemoval("any text [node-removed]\n"))
+        expect(
             LocalCluster.recordsRemoval(
                 "node 1 was removed from the cluster; remove the data folder to"))
-        #expect(!LocalCluster.recordsRemoval("a script says: x was removed from the cluster"))
+        expect(!LocalCluster.recordsRemoval("a script says: x was removed from the cluster"))
     }
 
     @Test("is what a node knows of itself, though it has just started and heard of nobody")
@@ -174,22 +178,24 @@ import Testing
         report.halted = [
             StatusReport.Halted(node: report.nodes[0].id, shard: 1, replica: 1, entry: 14)
         ]
-        #expect(
-            report.findProblems(isStarting: true).map(\.what) == [
+        expect(
+            report.findProblems(isStarting: true).map(\.what),
+            equals: [
                 "Shard 1 is halted on 127.0.0.1:7000: entry 14 has crashed the process twice"
             ])
     }
 
     @Test("is a disk that is full, or soon will be")
     func disks() {
-        #expect(
-            problems { $0.nodes[1].disk = "full" }
-                == ["warning: The disk of db-2 is full: other nodes have taken over"])
-        #expect(
+        expect(
+            problems { $0.nodes[1].disk = "full" },
+            equals: ["warning: The disk of db-2 is full: other nodes have taken over"])
+        expect(
             problems {
                 $0.nodes[1].disk = "full"
                 $0.nodes[0].disk = "hung"
-            } == [
+            },
+            equals: [
                 "critical: The disk of 127.0.0.1:7000 is stalled: writes are refused because no quorum can write",
                 "critical: The disk of db-2 is full: writes are refused because no quorum can write",
             ])
@@ -199,13 +205,15 @@ import Testing
                     requests: 0, failures: 0, typical: 0, long: 0, free: bytes, size: 10 << 30)
             }
         }
-        #expect(free(1 << 30) == [])
-        #expect(
-            free(100 << 20) == [
+        expect(free(1 << 30), equals: [])
+        expect(
+            free(100 << 20),
+            equals: [
                 "warning: The disk of db-2 is nearly full: 100 MB of 10240 are free"
             ])
-        #expect(
-            free(4096) == [
+        expect(
+            free(4096),
+            equals: [
                 "warning: The disk of db-2 is full: the node is using its reserved space"
             ])
     }
@@ -216,18 +224,20 @@ import Testing
             Problem(.nodeDown, severity: .warning, what: what)
         }
         var history = ProblemHistory()
-        #expect(history.note([problem("a: 1")], now: 1000).map(\.since) == [1000])
-        #expect(
-            history.note([problem("a: 2"), problem("b")], now: 2000).map(\.since) == [1000, 2000])
-        #expect(history.note([problem("b")], now: 3000).map(\.since) == [2000])
-        #expect(history.entries.map(\.until) == [3000, nil])
-        #expect(
-            history.note([problem("a: 3")], now: 7000).map(\.since) == [1000], "it was never gone")
-        #expect(history.entries.map(\.until) == [nil, 7000])
-        #expect(history.note([problem("b")], now: 12_000).map(\.since) == [12_000])
-        #expect(history.entries.map(\.what) == ["a", "b", "b"])
+        expect(history.note([problem("a: 1")], now: 1000).map(\.since), equals: [1000])
+        expect(
+            history.note([problem("a: 2"), problem("b")], now: 2000).map(\.since),
+            equals: [1000, 2000])
+        expect(history.note([problem("b")], now: 3000).map(\.since), equals: [2000])
+        expect(history.entries.map(\.until), equals: [3000, nil])
+        expect(
+            history.note([problem("a: 3")], now: 7000).map(\.since), equals: [1000],
+            "it was never gone")
+        expect(history.entries.map(\.until), equals: [nil, 7000])
+        expect(history.note([problem("b")], now: 12_000).map(\.since), equals: [12_000])
+        expect(history.entries.map(\.what), equals: ["a", "b", "b"])
         for number in 0..<100 { _ = history.note([problem("c\(number)")], now: 20_000) }
-        #expect(
+        expect(
             history.entries.count == ProblemHistory.limit && history.entries.last?.what == "c99")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import martlet
@@ -9,18 +10,18 @@ import Testing
         func line(_ seconds: Int, _ missing: [String] = []) -> ReadinessLog.Line? {
             log.line(missing: missing, now: start + .seconds(seconds))
         }
-        #expect(line(0, ["a"]) == nil)
-        #expect(line(9, ["a"]) == nil)
-        #expect(line(10, ["b"]) == .notReady(["b"]))
-        #expect(line(69, ["b"]) == nil)
-        #expect(line(70, ["b"]) == .notReady(["b"]))
-        #expect(line(71) == .ready)
-        #expect(line(72) == nil)
+        expectNil(line(0, ["a"]))
+        expectNil(line(9, ["a"]))
+        expect(line(10, ["b"]), equals: .notReady(["b"]))
+        expectNil(line(69, ["b"]))
+        expect(line(70, ["b"]), equals: .notReady(["b"]))
+        expect(line(71), equals: .ready)
+        expectNil(line(72))
         // An election.
-        #expect(line(100, ["a"]) == nil)
-        #expect(line(109) == nil)
-        #expect(line(110, ["a"]) == nil)
-        #expect(line(120, ["a"]) == .notReady(["a"]))
-        #expect(line(121) == .readyAgain)
+        expectNil(line(100, ["a"]))
+        expectNil(line(109))
+        expectNil(line(110, ["a"]))
+        expect(line(120, ["a"]), equals: .notReady(["a"]))
+        expect(line(121), equals: .readyAgain)
     }
 }

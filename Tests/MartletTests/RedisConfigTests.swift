@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Settings
 import Testing
@@ -26,10 +27,10 @@ import Testing
                 pick(" ", "\t "), quote, value.replacing(quote, with: "\\" + quote), quote,
                 pick("", " ", end),
             ].joined()
-            #expect(RedisConfigReader.recognizes(Array(text.utf8)))
+            expect(RedisConfigReader.recognizes(Array(text.utf8)))
             let expected = RedisDirective(
                 name: "requirepass", arguments: [value], location: "redis.conf:2: requirepass")
-            #expect(read(text).directives == [expected])
+            expect(read(text).directives, equals: [expected])
         }
     }
 
@@ -44,7 +45,7 @@ import Testing
             let line = ([name] + values).joined(separator: " ")
             let result = RedisTranslation(read(line).directives)
             let reports = result.summary + result.warnings + result.problems.map(\.location)
-            #expect(reports.count == 1 && reports[0].contains(name), "\(line)")
+            expect(reports.count == 1 && reports[0].contains(name), "\(line)")
         }
     }
 
@@ -52,6 +53,6 @@ import Testing
         "are not mistaken for TOML",
         arguments: ["", "[node]", "durability  = 'sync'", "node.name='a b'", "node . name = 'a'"])
     func toml(text: String) {
-        #expect(!RedisConfigReader.recognizes(Array(text.utf8)))
+        expect(!RedisConfigReader.recognizes(Array(text.utf8)))
     }
 }

@@ -1,5 +1,6 @@
 import CommandLineSupport
 import EventLoop
+import Expectations
 import NodeProtocol
 import Primitives
 import Runtime
@@ -30,34 +31,34 @@ struct ServeTests {
             ])
         let node = NodeConfiguration(loaded) { _, _ in }
         let loop = LoopSettings(nodeID: NodeID(1), node.settings, loopCount: 3)
-        #expect(loop.durability == .periodic)
-        #expect(node.settings.dataDirectory == "d")
-        #expect(node.settings.loopCount == 3)
-        #expect(node.settings.clusterListen.port == 1)
-        #expect(node.settings.peerListen.port == 2)
-        #expect(node.settings.plainListen?.port == 9)
-        #expect(node.advertised.plain == Address(host: "q", port: 10))
-        #expect(node.advertised.cluster == Address(host: "c", port: 4))
-        #expect(node.advertised.peer == Address(host: "p", port: 5))
-        #expect(node.advertised.admin == Address(host: "a", port: 6))
-        #expect(node.settings.cluster.name == "n")
+        expect(loop.durability, equals: .periodic)
+        expect(node.settings.dataDirectory, equals: "d")
+        expect(node.settings.loopCount, equals: 3)
+        expect(node.settings.clusterListen.port, equals: 1)
+        expect(node.settings.peerListen.port, equals: 2)
+        expect(node.settings.plainListen?.port, equals: 9)
+        expect(node.advertised.plain, equals: Address(host: "q", port: 10))
+        expect(node.advertised.cluster, equals: Address(host: "c", port: 4))
+        expect(node.advertised.peer, equals: Address(host: "p", port: 5))
+        expect(node.advertised.admin, equals: Address(host: "a", port: 6))
+        expect(node.settings.cluster.name, equals: "n")
         let credentials = try CredentialWatch(loaded) { _, _ in }.current
-        #expect(credentials.secrets == [Array("0123456789abcdef".utf8)])
-        #expect(node.settings.cluster.seeds.map(\.port) == [7, 8])
-        #expect(node.settings.cluster.shardCount == 9)
-        #expect(node.settings.cluster.replicationFactor == 5)
-        #expect(loop.password == Array("pw".utf8))
-        #expect(loop.limits.requests.argumentCount == 100)
-        #expect(loop.limits.requests.bulkByteCount == 2000)
-        #expect(loop.limits.queryBufferByteCount == 70000)
-        #expect(loop.limits.writeByteCount == 3000)
-        #expect(loop.limits.outputPauseByteCount == 20000)
-        #expect(loop.limits.entryCacheByteCount == 2 << 20)
-        #expect(loop.raft.heartbeatMilliseconds == 100)
-        #expect(loop.raft.electionMilliseconds == 1000)
-        #expect(loop.raft.leaseMilliseconds == 900)
-        #expect(loop.journal.segmentByteCount == 4 << 20)
-        #expect(loop.limits.snapshotLogByteCount == 8 << 20)
+        expect(credentials.secrets, equals: [Array("0123456789abcdef".utf8)])
+        expect(node.settings.cluster.seeds.map(\.port), equals: [7, 8])
+        expect(node.settings.cluster.shardCount, equals: 9)
+        expect(node.settings.cluster.replicationFactor, equals: 5)
+        expect(loop.password, equals: Array("pw".utf8))
+        expect(loop.limits.requests.argumentCount, equals: 100)
+        expect(loop.limits.requests.bulkByteCount, equals: 2000)
+        expect(loop.limits.queryBufferByteCount, equals: 70000)
+        expect(loop.limits.writeByteCount, equals: 3000)
+        expect(loop.limits.outputPauseByteCount, equals: 20000)
+        expect(loop.limits.entryCacheByteCount, equals: 2 << 20)
+        expect(loop.raft.heartbeatMilliseconds, equals: 100)
+        expect(loop.raft.electionMilliseconds, equals: 1000)
+        expect(loop.raft.leaseMilliseconds, equals: 900)
+        expect(loop.journal.segmentByteCount, equals: 4 << 20)
+        expect(loop.limits.snapshotLogByteCount, equals: 8 << 20)
     }
 
     @Test(
@@ -66,8 +67,9 @@ struct ServeTests {
     func memory(text: String?, byteCount: Int?) throws {
         let flags = text.map { ["--limits.max-memory=\($0)"] } ?? []
         let node = NodeConfiguration(try NodeSettings.load(file: nil, flags: flags)) { _, _ in }
-        #expect(
-            (node.availableMemory == nil ? node.settings.limits.memoryByteCount : nil) == byteCount)
+        expect(
+            (node.availableMemory == nil ? node.settings.limits.memoryByteCount : nil),
+            equals: byteCount)
     }
 
     @Test(
@@ -80,6 +82,6 @@ struct ServeTests {
             (.system(SystemError(code: 24, operation: "open")), .internalError),
         ])
     func statuses(error: StartError, status: ProcessStatus) {
-        #expect(ProcessStatus(error) == status)
+        expect(ProcessStatus(error), equals: status)
     }
 }

@@ -1,5 +1,6 @@
 import CommandLineSupport
 import EventLoop
+import Expectations
 import Foundation
 import Node
 import Primitives
@@ -61,7 +62,7 @@ struct StatusTests {
         report.nodes.removeLast()
         report.shards.removeLast()
         report.cluster.replicas = 1
-        #expect(StatusTable(report).text.contains(": 1 node, 1 shard × 1 replica, epoch 9"))
+        expect(StatusTable(report).text.contains(": 1 node, 1 shard × 1 replica, epoch 9"))
     }
 
     @Test("says that hold-level is on, and marks the replica of a removed node")
@@ -71,8 +72,8 @@ struct StatusTests {
         report.cluster.held = true
         report.nodes.removeLast()
         let text = StatusTable(report).text
-        #expect(text.contains("feature version 9 (held: hold-level is on)"))
-        #expect(text.contains("non-member aaaaaa1 learner"))
+        expect(text.contains("feature version 9 (held: hold-level is on)"))
+        expect(text.contains("non-member aaaaaa1 learner"))
     }
 
     @Test("is shown as a table that names what is wrong")
@@ -104,7 +105,7 @@ struct StatusTests {
                 ProblemHistory.Entry(severity: .warning, what: "b", from: 900_000, until: 901_500),
                 ProblemHistory.Entry(severity: .warning, what: "new", from: 950_000),
             ])
-        #expect(StatusTable(report, history, now: 1_000_000).text == expected)
+        expect(StatusTable(report, history, now: 1_000_000).text, equals: expected)
     }
 
     @Test("shows the streams that are behind, and the locks that somebody waits for")
@@ -129,22 +130,22 @@ struct StatusTests {
             LOCK    DATABASE  HOLDERS  WAITING
             report  3         1        9
             """
-        #expect(StatusTable(report).text.hasSuffix(expected))
+        expect(StatusTable(report).text.hasSuffix(expected))
     }
 
     @Test("says what keeps a node from being ready")
     func readiness() {
         var report = sampleReport()
-        #expect(!Readiness(report).ready)
+        expect(!Readiness(report).ready)
         report.shards[1].leader = report.node
-        #expect(Readiness(report).ready)
+        expect(Readiness(report).ready)
         report.directory?.leader = nil
-        #expect(Readiness(report).ready, "the shards go on without it")
+        expect(Readiness(report).ready, "the shards go on without it")
         report.cluster.formed = false
-        #expect(Readiness(report).missing.first == "the metadata group has no known leader")
-        #expect(Readiness(report).missing.last == "the shards don't exist yet")
+        expect(Readiness(report).missing.first, equals: "the metadata group has no known leader")
+        expect(Readiness(report).missing.last, equals: "the shards don't exist yet")
         report.cluster.id = nil
-        #expect(Readiness(report).missing.count == 1)
+        expect(Readiness(report).missing.count, equals: 1)
     }
 
     @Test("says what keeps a node with a cluster from serving clients, and what to do")
@@ -153,17 +154,17 @@ struct StatusTests {
         report.shards[1].leader = report.node
         report.cluster.obstacle = "cluster.seeds leads to other clusters: b:17000 has 12"
         report.cluster.remedy = "Empty /data."
-        #expect(
-            report.missing
-                == ["cluster.seeds leads to other clusters: b:17000 has 12. Empty /data"])
+        expect(
+            report.missing,
+            equals: ["cluster.seeds leads to other clusters: b:17000 has 12. Empty /data"])
         let problem = report.findProblems()[0]
-        #expect(problem.severity == .critical && problem.advice == "Empty /data.")
-        #expect(problem.subject == "This node isn't ready")
+        expect(problem.severity == .critical && problem.advice == "Empty /data.")
+        expect(problem.subject, equals: "This node isn't ready")
         report.cluster.formed = false
-        #expect(!report.findProblems().contains { $0.what.contains("The shards") })
+        expect(!report.findProblems().contains { $0.what.contains("The shards") })
         report.cluster.id = nil
-        #expect(report.missing[0].hasSuffix("Empty /data"))
-        #expect(report.findProblems()[0].advice == "Empty /data.")
+        expect(report.missing[0].hasSuffix("Empty /data"))
+        expect(report.findProblems()[0].advice, equals: "Empty /data.")
     }
 
     @Test("shows a node by its name, and by its id where the name is ambiguous")
@@ -172,12 +173,12 @@ struct StatusTests {
         report.nodes[1].name = "db-2"
         report.cluster.database0 = "sharded"
         let text = StatusTable(report).text
-        #expect(text.contains("epoch 9, database 0 is sharded; answered by aaaaaa0\n"))
-        #expect(text.contains("\ndb-2     alive") && text.contains(" aaaaaa1000000002\n"))
-        #expect(text.contains(" db-2 learner"))
-        #expect(text.contains(" 1,2,3,4,5,6,7\n"), "a sharded database 0 is in no single shard")
+        expect(text.contains("epoch 9, database 0 is sharded; answered by aaaaaa0\n"))
+        expect(text.contains("\ndb-2     alive") && text.contains(" aaaaaa1000000002\n"))
+        expect(text.contains(" db-2 learner"))
+        expect(text.contains(" 1,2,3,4,5,6,7\n"), "a sharded database 0 is in no single shard")
         report.nodes[0].name = "db-2"
-        #expect(StatusTable(report).text.contains(" aaaaaa1/db-2 learner (7, silent 2 s)"))
+        expect(StatusTable(report).text.contains(" aaaaaa1/db-2 learner (7, silent 2 s)"))
     }
 
     @Test("names whose absence keeps a shard from having a leader, and what is behind")
@@ -185,23 +186,25 @@ struct StatusTests {
         var report = sampleReport()
         report.nodes[1].state = "dead"
         report.nodes[1].name = "db-2"
-        #expect(
-            report.missing == [
+        expect(
+            report.missing,
+            equals: [
                 "no known leader for shard 2; unreachable nodes: "
                     + "aaaaaa1000000002 (db-2)"
             ])
         report.shards[1].replicas.removeFirst()
-        #expect(report.missing == [], "a shard that the node doesn't have")
+        expect(report.missing, equals: [], "a shard that the node doesn't have")
         report.behind = [
             StatusReport.Behind(shard: 0), StatusReport.Behind(shard: 1, entries: 70),
             StatusReport.Behind(shard: 2, entries: 9),
         ]
-        #expect(
-            report.missing == [
+        expect(
+            report.missing,
+            equals: [
                 "this node is lagging on the metadata group and shards 1, 2, by up to 70 entries"
             ])
         report.stopping = true
-        #expect(report.missing == ["the node is stopping"])
+        expect(report.missing, equals: ["the node is stopping"])
     }
 
     @Test(
@@ -214,12 +217,13 @@ struct StatusTests {
         new.id = "aaaaaa2000000003"
         report.nodes.append(new)
         report.node = new.id
-        #expect(report.missing == [], "a spare node")
+        expect(report.missing, equals: [], "a spare node")
         report.nodes[1].state = "slow"
-        #expect(report.missing == [], "a spare node beside a slow one")
+        expect(report.missing, equals: [], "a spare node beside a slow one")
         report.nodes[1].state = "dead"
-        #expect(
-            report.missing == [
+        expect(
+            report.missing,
+            equals: [
                 "this node has no data, and aaaaaa1000000002 is unreachable; if it is permanently lost: "
                     + "martlet cluster replace aaaaaa1000000002 aaaaaa2000000003"
             ])
@@ -227,19 +231,20 @@ struct StatusTests {
             StatusReport.Departure(node: report.nodes[1].id, successor: new.id, replicas: 1)
         ]
         report.shards[0].replicas[1].node = new.id
-        #expect(
-            report.missing == [
+        expect(
+            report.missing,
+            equals: [
                 "this node is replacing aaaaaa1000000002, and lacks 1 of its replicas"
             ])
         report.shards[1].replicas[1].node = new.id
-        #expect(report.missing == [])
+        expect(report.missing, equals: [])
     }
 
     @Test("comes through the admin listener as it was")
     func roundTrip() async throws {
         try await withServer(sampleReport()) { client in
             let report = try await client.report()
-            #expect(report == sampleReport())
+            expect(report, equals: sampleReport())
         }
     }
 
@@ -259,22 +264,22 @@ struct StatusTests {
     func healthEndpoints() async throws {
         try await withServer(sampleReport()) { client in
             let (status, body) = try await client.get("/readyz")
-            #expect(status == 503)
+            expect(status, equals: 503)
             let readiness = try JSONDecoder().decode(Readiness.self, from: body)
-            #expect(readiness.missing == ["no known leader for shard 2"])
+            expect(readiness.missing, equals: ["no known leader for shard 2"])
             let live = try await client.get("/livez").status
-            #expect(live == 200)
+            expect(live, equals: 200)
             let metrics = try await client.get("/metrics")
-            #expect(metrics.status == 200)
-            #expect(String(decoding: metrics.body, as: UTF8.self) == "martlet_clients 1\n")
+            expect(metrics.status, equals: 200)
+            expect(String(decoding: metrics.body, as: UTF8.self), equals: "martlet_clients 1\n")
             let nothing = try await client.get("/nothing").status
-            #expect(nothing == 404)
+            expect(nothing, equals: 404)
         }
         var ready = sampleReport()
         ready.shards[1].leader = ready.node
         try await withServer(ready) { client in
             let status = try await client.get("/readyz").status
-            #expect(status == 200)
+            expect(status, equals: 200)
         }
     }
 
@@ -285,21 +290,22 @@ struct StatusTests {
         let failure = await #expect(throws: CommandFailure.self) {
             _ = try await client.report()
         }
-        #expect(failure?.status == .unavailable)
-        #expect(
-            failure?.text.hasPrefix("127.0.0.1:1 can't be reached: connection refused") == true)
+        expect(failure?.status, equals: .unavailable)
+        expect(
+            failure?.text.hasPrefix("127.0.0.1:1 can't be reached: connection refused"),
+            equals: true)
     }
 
     @Test("is read only when the whole answer came")
     func cutAnswers() {
         let answer = Data("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".utf8)
         let whole = AdminClient.parse(answer)
-        #expect(whole?.status == 200)
-        #expect(whole?.body == Data("{}".utf8))
+        expect(whole?.status, equals: 200)
+        expect(whole?.body, equals: Data("{}".utf8))
         for length in 0..<answer.count {
-            #expect(AdminClient.parse(answer.prefix(length)) == nil)
+            expectNil(AdminClient.parse(answer.prefix(length)))
         }
-        #expect(AdminClient.parse(Data("-ERR unknown command\r\n\r\n".utf8)) == nil)
+        expectNil(AdminClient.parse(Data("-ERR unknown command\r\n\r\n".utf8)))
     }
 
     @Test("is not served from a port that is taken, and the reason is named at once")
@@ -311,7 +317,7 @@ struct StatusTests {
                     source: FixedStatus(fixed: sampleReport())
                 ) { _ in }
             }
-            #expect(error?.isAddressInUse == true)
+            expect(error?.isAddressInUse, equals: true)
         }
     }
 

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -32,20 +33,21 @@ import Testing
         history.add(activity(100, long: 7, failures: 1), of: second, now: time(698))
         history.add(activity(200, long: 5), of: second, now: time(699))
         let samples = history.samples(now: time(700))
-        #expect(samples.map(\.node) == [first, second])
-        #expect(samples.allSatisfy { $0.samples.count == 300 })
+        expect(samples.map(\.node), equals: [first, second])
+        expect(samples.allSatisfy { $0.samples.count == 300 })
         // Each is the mean of two seconds.
-        #expect(samples[0].samples.first == samples[0].samples[0])
-        #expect(samples[0].samples[0]?.requestRate == 100)
-        #expect(
-            samples[0].samples.suffix(6).map { $0?.requestRate } == [688, nil, nil, 694, 696, 698])
-        let last = try #require(samples[1].samples.last ?? nil)
-        #expect(last.requestRate == 150 && last.failureRate == 1 && last.longMicroseconds == 7)
-        #expect(samples[1].samples.dropLast().allSatisfy { $0 == nil })
-        #expect(history.samples(now: time(2000)).allSatisfy { $0.samples.allSatisfy { $0 == nil } })
+        expect(samples[0].samples.first, equals: samples[0].samples[0])
+        expect(samples[0].samples[0]?.requestRate, equals: 100)
+        expect(
+            samples[0].samples.suffix(6).map { $0?.requestRate },
+            equals: [688, nil, nil, 694, 696, 698])
+        let last = try require(samples[1].samples.last ?? nil)
+        expect(last.requestRate == 150 && last.failureRate == 1 && last.longMicroseconds == 7)
+        expect(samples[1].samples.dropLast().allSatisfy { $0 == nil })
+        expect(history.samples(now: time(2000)).allSatisfy { $0.samples.allSatisfy { $0 == nil } })
         // Who is gone for so long is forgotten.
         history.add(activity(1), of: second, now: time(2000))
-        #expect(history.samples(now: time(2000)).map(\.node) == [second])
+        expect(history.samples(now: time(2000)).map(\.node), equals: [second])
     }
 
     @Test("has the slowest commands of ten minutes")
@@ -54,10 +56,13 @@ import Testing
         for second in 0..<30 {
             history.add(activity(1, slow: [Int64(second)]), of: NodeID(1), now: time(second))
         }
-        #expect(history.slowCommands.map(\.command.microseconds) == (10..<30).reversed().map { $0 })
+        expect(
+            history.slowCommands.map(\.command.microseconds),
+            equals: (10..<30).reversed().map { $0 })
         history.add(activity(1), of: NodeID(1), now: time(625))
-        #expect(
-            history.slowCommands.map(\.command.microseconds) == (25..<30).reversed().map { $0 })
+        expect(
+            history.slowCommands.map(\.command.microseconds),
+            equals: (25..<30).reversed().map { $0 })
     }
 
     @Test("holds little of a client's name and of a key, however long they are")
@@ -74,8 +79,8 @@ import Testing
         let slow = rig.homePosts.flatMap { message -> [SlowCommand] in
             if case .activity(let activity) = message { activity.slowCommands } else { [] }
         }
-        #expect(slow.map(\.key.count) == [64])
-        #expect(slow.allSatisfy { $0.client.utf8.count < 200 })
+        expect(slow.map(\.key.count), equals: [64])
+        expect(slow.allSatisfy { $0.client.utf8.count < 200 })
     }
 
     @Test("is told by each loop once a second, without values")
@@ -94,14 +99,14 @@ import Testing
             if case .activity(let activity) = message { activity } else { nil }
         }
         let slow = told.flatMap(\.slowCommands)
-        #expect(slow.map(\.name).sorted() == ["ECHO", "SET"])
-        #expect(slow.map { String(decoding: $0.key, as: UTF8.self) }.sorted() == ["", "name"])
-        #expect(told.contains { $0.requestRate > 0 })
+        expect(slow.map(\.name).sorted(), equals: ["ECHO", "SET"])
+        expect(slow.map { String(decoding: $0.key, as: UTF8.self) }.sorted(), equals: ["", "name"])
+        expect(told.contains { $0.requestRate > 0 })
         rig.advance(milliseconds: 3000)
         let later = rig.homePosts.compactMap { message -> LoopActivity? in
             if case .activity(let activity) = message { activity } else { nil }
         }
-        #expect(later.count >= told.count + 2)
-        #expect(later.last?.requestRate == 0 && later.last?.slowCommands.isEmpty == true)
+        expect(later.count, atLeast: told.count + 2)
+        expect(later.last?.requestRate == 0 && later.last?.slowCommands.isEmpty == true)
     }
 }

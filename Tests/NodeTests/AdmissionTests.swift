@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -13,7 +14,7 @@ import Topology
         world.run(milliseconds: 5_000)
         for index in 0..<3 {
             for other in 0..<3 where other != index {
-                #expect(world.admission(of: index, by: other) == .admitted)
+                expect(world.admission(of: index, by: other), equals: .admitted)
             }
         }
         return world
@@ -21,7 +22,7 @@ import Topology
 
     /// The machine's process ends, and the others notice.
     private static func kill(_ index: Int, in world: HomeWorld) throws {
-        let (node, start) = (try #require(world.node(index)), world.machines[index].starts.latest)
+        let (node, start) = (try require(world.node(index)), world.machines[index].starts.latest)
         world.kill(index)
         for other in 0..<3 where other != index {
             world.act(on: other) { home, now, _ in
@@ -36,10 +37,10 @@ import Topology
             try Self.kill(2, in: world)
             try world.start(2)
             world.run(milliseconds: 500)
-            #expect(world.admission(of: 2, by: 0) == .admitted)
+            expect(world.admission(of: 2, by: 0), equals: .admitted)
         }
         // The other one has missed some starts.
-        #expect(world.admission(of: 2, by: 1) == .admitted)
+        expect(world.admission(of: 2, by: 1), equals: .admitted)
     }
 
     @Test("no old copy of a node's folder, and says what to do") func oldCopy() throws {
@@ -48,15 +49,15 @@ import Topology
         let copy = world.machines[2].file
         try world.start(2)
         world.run(milliseconds: 500)
-        #expect(world.admission(of: 2, by: 0) == .admitted)
+        expect(world.admission(of: 2, by: 0), equals: .admitted)
         try Self.kill(2, in: world)
         world.adjust(2) { $0.file = copy }
         try world.start(2)
         world.run(milliseconds: 500)
-        #expect(world.admission(of: 2, by: 0) == .refused(.oldCopy))
-        let node = try #require(world.node(2))
-        let warnings = try #require(world.status(0)?.warnings)
-        #expect(
+        expect(world.admission(of: 2, by: 0), equals: .refused(.oldCopy))
+        let node = try require(world.node(2))
+        let warnings = try require(world.status(0)?.warnings)
+        expect(
             warnings.contains {
                 $0.code == .staleDataDirectory
                     && $0.text.contains("martlet cluster replace \(node) NEW-ID")
@@ -64,10 +65,10 @@ import Topology
         // What knows the folder only by a start that the copy has too can't tell. It hears of it as soon as the copy
         // is told that it was refused.
         world.act(on: 2) { $0.refused(by: world.node(0) ?? NodeID(1), now: $1, into: &$2) }
-        let refused = try #require(world.status(2)?.warnings)
-        #expect(refused.contains { $0.text.contains("refuses this node") })
-        #expect(world.machines[2].disconnected == [world.node(0)])
-        #expect(world.admission(of: 0, by: 2) == .refused(.mutual))
+        let refused = try require(world.status(2)?.warnings)
+        expect(refused.contains { $0.text.contains("refuses this node") })
+        expect(world.machines[2].disconnected, equals: [world.node(0)])
+        expect(world.admission(of: 0, by: 2), equals: .refused(.mutual))
     }
 
     @Test("nobody while most other nodes take its folder for an old copy") func refusedByMost()
@@ -76,17 +77,17 @@ import Topology
         let world = HomeWorld(seedCount: 5, seed: 1)
         try world.startAll()
         world.run(milliseconds: 5_000)
-        let nodes = try (0..<5).map { try #require(world.node($0)) }
+        let nodes = try (0..<5).map { try require(world.node($0)) }
         for refuser in nodes[0..<2] {
             world.act(on: 4) { $0.refused(by: refuser, now: $1, into: &$2) }
         }
-        #expect(world.admission(of: 3, by: 4) == .admitted)
-        #expect(!world.machines[4].disconnected.contains(nodes[3]))
+        expect(world.admission(of: 3, by: 4), equals: .admitted)
+        expect(!world.machines[4].disconnected.contains(nodes[3]))
         world.act(on: 4) { $0.refused(by: nodes[2], now: $1, into: &$2) }
-        #expect(world.machines[4].disconnected.contains(nodes[3]))
-        #expect(world.admission(of: 3, by: 4) == .refused(.mutual))
+        expect(world.machines[4].disconnected.contains(nodes[3]))
+        expect(world.admission(of: 3, by: 4), equals: .refused(.mutual))
         world.run(milliseconds: 3_000)
-        #expect(world.admission(of: 3, by: 4) == .admitted)
+        expect(world.admission(of: 3, by: 4), equals: .admitted)
     }
 
     @Test("no copy that was made while the process ran") func copyOfRunning() throws {
@@ -97,12 +98,12 @@ import Topology
         world.adjust(2) { $0.file = copy }
         try world.start(2)
         world.run(milliseconds: 500)
-        #expect(world.admission(of: 2, by: 0) == .refused(.oldCopy))
+        expect(world.admission(of: 2, by: 0), equals: .refused(.oldCopy))
     }
 
     @Test("no second process of a node while the first one is connected") func clone() throws {
         let world = try Self.formed()
-        let (node, start) = (try #require(world.node(2)), world.machines[2].starts.latest)
+        let (node, start) = (try require(world.node(2)), world.machines[2].starts.latest)
         var copy = world.machines[2].starts
         copy.begin(99)
         func admission() -> Admission {
@@ -110,19 +111,19 @@ import Topology
             world.act(on: 0) { admission = $0.admit(node, starts: copy, now: $1, into: &$2) }
             return admission
         }
-        #expect(admission() == .refused(.otherProcess))
+        expect(admission(), equals: .refused(.otherProcess))
         world.act(on: 0) { home, now, _ in
             home.linkEnded(from: node, start, now: now.boot)
         }
-        #expect(admission() == .undecided)
+        expect(admission(), equals: .undecided)
         world.run(milliseconds: 100)
-        #expect(admission() == .admitted)
+        expect(admission(), equals: .admitted)
     }
 
     @Test("no second process, which becomes a warning on all nodes while it lasts")
     func lastingRefusal() throws {
         let world = try Self.formed()
-        let node = try #require(world.node(2))
+        let node = try require(world.node(2))
         var second = world.machines[2].starts
         second.begin(99)
         for peer in (1..<3).compactMap(world.node) {
@@ -138,17 +139,17 @@ import Topology
             (0..<3).flatMap { world.status($0)?.warnings.map(\.code) ?? [] }
         }
         retry(seconds: 4)
-        #expect(codes().isEmpty)
+        expect(codes().isEmpty)
         retry(seconds: 4)
-        #expect(codes() == [.nodeRefused, .nodeRefused, .nodeRefused])
+        expect(codes(), equals: [.nodeRefused, .nodeRefused, .nodeRefused])
         world.run(milliseconds: 4_000)
-        #expect(codes().isEmpty)
+        expect(codes().isEmpty)
     }
 
     @Test("a node with another password, which is named as long as it is connected")
     func otherPassword() throws {
         let world = try Self.formed()
-        let node = try #require(world.node(2))
+        let node = try require(world.node(2))
         func warnings() -> Int {
             world.status(0)?.warnings.count { $0.code == .passwordMismatch } ?? -1
         }
@@ -156,37 +157,37 @@ import Topology
             world.act(on: 0) { home, _, effects in
                 home.compared(password: isSame, with: node, into: &effects)
             }
-            #expect(warnings() == (isSame ? 0 : 1))
+            expect(warnings(), equals: (isSame ? 0 : 1))
         }
-        #expect(world.machines[0].warnings.count { $0.contains("security.password") } == 2)
+        expect(world.machines[0].warnings.count { $0.contains("security.password") }, equals: 2)
         let start = world.machines[2].starts.latest
         world.act(on: 0) { home, now, _ in
             home.linkEnded(from: node, start, now: now.boot)
         }
-        #expect(warnings() == 0)
+        expect(warnings(), equals: 0)
     }
 
     @Test("no node that contradicts the log, until it is started again") func contradiction() throws
     {
         let world = try Self.formed()
-        let node = try #require(world.node(2))
+        let node = try require(world.node(2))
         world.act(on: 0) {
             $0.received(.contradiction(node, "it lies"), from: .loop(0), now: $1, into: &$2)
         }
-        #expect(world.machines[0].disconnected == [node])
+        expect(world.machines[0].disconnected, equals: [node])
         let start = world.machines[2].starts.latest
         world.act(on: 0) { home, now, _ in
             home.linkEnded(from: node, start, now: now.boot)
         }
-        #expect(world.admission(of: 2, by: 0) == .refused(.contradiction))
-        #expect(
+        expect(world.admission(of: 2, by: 0), equals: .refused(.contradiction))
+        expect(
             world.status(0)?.warnings.contains {
                 $0.code == .logConflict && $0.text.contains("it lies")
-            } == true)
+            }, equals: true)
         try Self.kill(2, in: world)
         try world.start(2)
         world.run(milliseconds: 500)
-        #expect(world.admission(of: 2, by: 0) == .admitted)
+        expect(world.admission(of: 2, by: 0), equals: .admitted)
     }
 
     @Test("no node with another secret; both sides name what is wrong") func otherSecret() throws {
@@ -195,10 +196,10 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 1_000)
         for index in 0..<3 {
-            let warnings = try #require(world.status(index)?.warnings)
-            #expect(warnings.contains { $0.code == .secretMismatch })
+            let warnings = try require(world.status(index)?.warnings)
+            expect(warnings.contains { $0.code == .secretMismatch })
         }
-        #expect(world.machines[0].warnings.count { $0.contains("cluster.secret") } == 1)
+        expect(world.machines[0].warnings.count { $0.contains("cluster.secret") }, equals: 1)
     }
 
     @Test("the original, while an old copy that is refused runs beside it") func originalReturns()
@@ -225,7 +226,7 @@ import Topology
             world.act(on: 3) { $0.refused(by: world.node(0) ?? NodeID(1), now: $1, into: &$2) }
             world.run(milliseconds: 200)
         }
-        #expect(world.machines[2].stop == nil && world.machines[2].home != nil)
+        expect(world.machines[2].stop == nil && world.machines[2].home != nil)
         guard case .clonedIdentity? = world.machines[3].stop else {
             Issue.record("the copy runs on: \(String(describing: world.machines[3].stop))")
             return
@@ -236,7 +237,7 @@ import Topology
         throws
     {
         let world = try Self.formed()
-        let (first, third) = (try #require(world.node(0)), try #require(world.node(2)))
+        let (first, third) = (try require(world.node(0)), try require(world.node(2)))
         let start = world.machines[2].starts.latest
         func sent(_ body: [UInt8]) -> Bool {
             world.act(on: 2) {
@@ -245,16 +246,16 @@ import Topology
             world.run(milliseconds: 100)
             return world.machines[0].raftDatagrams.last == body
         }
-        #expect(sent([1]))
+        expect(sent([1]))
         world.act(on: 0) { home, now, _ in home.linkEnded(from: third, start, now: now.boot) }
-        #expect(sent([2]), "the link may come back")
+        expect(sent([2]), "the link may come back")
         world.run(milliseconds: 5_000)
-        #expect(!sent([3]), "its links ended long ago")
-        #expect(world.admission(of: 2, by: 0) == .admitted)
-        #expect(sent([4]))
+        expect(!sent([3]), "its links ended long ago")
+        expect(world.admission(of: 2, by: 0), equals: .admitted)
+        expect(sent([4]))
         try Self.kill(2, in: world)
         try world.start(2)
         world.run(milliseconds: 500)
-        #expect(!sent([5]), "this process has no link yet")
+        expect(!sent([5]), "this process has no link yet")
     }
 }

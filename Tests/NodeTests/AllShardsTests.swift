@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -23,9 +24,9 @@ import Testing
     func waitCounts(loops: Int) throws {
         let rig = try ClusterRig(loops: loops)
         let client = rig.connect(0)
-        #expect(
-            rig.run([Self.reached, Self.other, ["WAIT", "2", "0"]], on: client)
-                == "+OK\r\n+OK\r\n:2\r\n")
+        expect(
+            rig.run([Self.reached, Self.other, ["WAIT", "2", "0"]], on: client),
+            equals: "+OK\r\n+OK\r\n:2\r\n")
     }
 
     @Test(
@@ -33,35 +34,35 @@ import Testing
         [Self.reached, Self.other])
     func waitWaits(loops: Int, write: [String]) throws {
         let (rig, client) = try clusterWithSilentFollower(loops)
-        #expect(rig.run([write], on: client) == "+OK\r\n")
-        #expect(rig.run([["WAIT", "2", "0"], ["PING"]], on: client) == "")
+        expect(rig.run([write], on: client), equals: "+OK\r\n")
+        expect(rig.run([["WAIT", "2", "0"], ["PING"]], on: client), equals: "")
         rig.advance(milliseconds: 200)
-        #expect(rig.take(client) == "")
-        #expect(rig.run([["WAIT", "1", "0"]], on: rig.connect(0)) == ":2\r\n")
+        expect(rig.take(client), equals: "")
+        expect(rig.run([["WAIT", "1", "0"]], on: rig.connect(0)), equals: ":2\r\n")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(client) == ":2\r\n+PONG\r\n")
+        expect(rig.take(client), equals: ":2\r\n+PONG\r\n")
     }
 
     @Test("WAIT ends after its time with the number it has", arguments: [1, 2])
     func waitEnds(loops: Int) throws {
         let (rig, client) = try clusterWithSilentFollower(loops)
-        #expect(
-            rig.run([Self.reached, Self.other, ["WAIT", "2", "100"]], on: client)
-                == "+OK\r\n+OK\r\n")
+        expect(
+            rig.run([Self.reached, Self.other, ["WAIT", "2", "100"]], on: client),
+            equals: "+OK\r\n+OK\r\n")
         rig.advance(milliseconds: 90)
-        #expect(rig.take(client) == "")
+        expect(rig.take(client), equals: "")
         rig.advance(milliseconds: 20)
-        #expect(rig.take(client) == ":1\r\n")
-        #expect(rig.run([["WAIT", "1", "0"]], on: client) == ":1\r\n")
+        expect(rig.take(client), equals: ":1\r\n")
+        expect(rig.run([["WAIT", "1", "0"]], on: client), equals: ":1\r\n")
     }
 
     @Test("WAIT does not wait for what others write later", arguments: [1, 2])
     func waitForOwn(loops: Int) throws {
         let (rig, client) = try clusterWithSilentFollower(loops)
-        #expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client) == "+OK\r\n")
-        let own = try #require(rig.inspect(0)?.appliedIndex)
-        #expect(rig.run([Self.other], on: rig.connect(0)) == "+OK\r\n")
+        expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client), equals: "+OK\r\n")
+        let own = try require(rig.inspect(0)?.appliedIndex)
+        expect(rig.run([Self.other], on: rig.connect(0)), equals: "+OK\r\n")
         // The follower gets all but the last entry, which is the other client's.
         rig.alters = { to, message in
             guard to == 2, case .append(var append) = message.body else { return }
@@ -70,27 +71,27 @@ import Testing
         }
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(client) == ":2\r\n")
+        expect(rig.take(client), equals: ":2\r\n")
     }
 
     @Test("WAIT on a shard whose leadership is lost is told so", arguments: [1, 2])
     func waitUnblocked(loops: Int) throws {
         let (rig, client) = try clusterWithSilentFollower(loops)
-        #expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client) == "+OK\r\n")
+        expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client), equals: "+OK\r\n")
         rig.lead(1)
         rig.advance(milliseconds: 500)
-        #expect(rig.take(client).hasPrefix("-UNBLOCKED "))
+        expect(rig.take(client).hasPrefix("-UNBLOCKED "))
         // What was acknowledged is on a majority for good.
-        #expect(rig.run([["WAIT", "1", "0"]], on: client) == ":1\r\n")
+        expect(rig.run([["WAIT", "1", "0"]], on: client), equals: ":1\r\n")
     }
 
     @Test("a client that leaves while it waits leaves nothing behind", arguments: [1, 2])
     func waitAbandoned(loops: Int) throws {
         let (rig, client) = try clusterWithSilentFollower(loops)
-        #expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client) == "+OK\r\n")
-        #expect(rig.unfinishedPartCount(0) > 0)
+        expect(rig.run([Self.other, ["WAIT", "2", "0"]], on: client), equals: "+OK\r\n")
+        expect(rig.unfinishedPartCount(0), above: 0)
         rig.disconnect(client)
-        #expect(rig.unfinishedPartCount(0) == 0)
+        expect(rig.unfinishedPartCount(0), equals: 0)
     }
 
     // MARK: DBSIZE
@@ -99,15 +100,15 @@ import Testing
     func sizeWithoutLease(loops: Int) throws {
         let rig = try ClusterRig(loops: loops)
         let client = rig.connect(0)
-        #expect(rig.run([Self.other, ["DBSIZE"]], on: client) == "+OK\r\n:1\r\n")
+        expect(rig.run([Self.other, ["DBSIZE"]], on: client), equals: "+OK\r\n:1\r\n")
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
         rig.advance(milliseconds: 290)
         // It still takes itself for the leader; another may be.
-        #expect(rig.inspect(0)?.role == .leader)
-        #expect(rig.run([["DBSIZE"]], on: client) == "")
+        expect(rig.inspect(0)?.role, equals: .leader)
+        expect(rig.run([["DBSIZE"]], on: client), equals: "")
         rig.advance(milliseconds: 1500)
-        #expect(rig.inspect(0)?.role != .leader)
-        #expect(rig.take(client) == "-CLUSTERDOWN The cluster is down\r\n")
+        expect(rig.inspect(0)?.role, differsFrom: .leader)
+        expect(rig.take(client), equals: "-CLUSTERDOWN The cluster is down\r\n")
     }
 
     @Test(
@@ -116,27 +117,27 @@ import Testing
     func noMajority(command: String) throws {
         let rig = try ClusterRig(loops: 2)
         let client = rig.connect(0)
-        #expect(rig.run([Self.other], on: client) == "+OK\r\n")
+        expect(rig.run([Self.other], on: client), equals: "+OK\r\n")
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
         rig.advance(milliseconds: 1000)
-        #expect(rig.inspect(0)?.role != .leader)
-        #expect(rig.run([command.split(separator: " ").map(String.init)], on: client) == "")
+        expect(rig.inspect(0)?.role, differsFrom: .leader)
+        expect(rig.run([command.split(separator: " ").map(String.init)], on: client), equals: "")
         rig.advance(milliseconds: 1500)
-        #expect(rig.take(client) == "-CLUSTERDOWN The cluster is down\r\n")
+        expect(rig.take(client), equals: "-CLUSTERDOWN The cluster is down\r\n")
     }
 
     @Test("DBSIZE waits until its leadership is confirmed", arguments: [1, 2])
     func sizeConfirmed(loops: Int) throws {
         let rig = try ClusterRig(loops: loops)
         let client = rig.connect(0)
-        #expect(rig.run([Self.reached, Self.other], on: client) == "+OK\r\n+OK\r\n")
+        expect(rig.run([Self.reached, Self.other], on: client), equals: "+OK\r\n+OK\r\n")
         // The followers hear the leader, and their answers are lost.
         rig.delivers = { _, to, _ in to != 0 }
         rig.advance(milliseconds: 290)
-        #expect(rig.run([["DBSIZE"], Self.other], on: client) == "")
+        expect(rig.run([["DBSIZE"], Self.other], on: client), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 100)
-        #expect(rig.take(client) == ":2\r\n+OK\r\n")
+        expect(rig.take(client), equals: ":2\r\n+OK\r\n")
     }
 
     // MARK: SCAN
@@ -161,7 +162,7 @@ import Testing
         for loop in 0..<loops {
             let client = rig.connect(0, loop: loop)
             for number in 0..<100 { _ = rig.run([["SET", "key\(number)", "v"]], on: client) }
-            #expect(scan(rig, client, count: count) == (0..<100).map { "key\($0)" }.sorted())
+            expect(scan(rig, client, count: count), equals: (0..<100).map { "key\($0)" }.sorted())
         }
     }
 
@@ -171,7 +172,7 @@ import Testing
         let client = rig.connect(0)
         for number in 0..<100 { _ = rig.run([["SET", "key\(number)", "v"]], on: client) }
         let page = rig.run([["SCAN", "0", "COUNT", "1000"]], on: client)
-        #expect(page.hasPrefix("*2\r\n$1\r\n0\r\n*100\r\n"))
+        expect(page.hasPrefix("*2\r\n$1\r\n0\r\n*100\r\n"))
     }
 
     @Test("SCAN gives the keys of each shard's first and last slot", arguments: [1, 2], [1, 10])
@@ -180,8 +181,8 @@ import Testing
         let client = rig.connect(0)
         // In slots 0, 8191, 8192 and 16383.
         let keys = [3444, 42889, 28500, 7487].map { "key\($0)" }
-        for key in keys { #expect(rig.run([["SET", key, "v"]], on: client) == "+OK\r\n") }
-        #expect(scan(rig, client, count: count) == keys.sorted())
+        for key in keys { expect(rig.run([["SET", key, "v"]], on: client), equals: "+OK\r\n") }
+        expect(scan(rig, client, count: count), equals: keys.sorted())
     }
 
     @Test("SCAN asks each shard's own loop whether it leads", arguments: [1, 2])
@@ -193,7 +194,7 @@ import Testing
         rig.advance(milliseconds: 1500)
         rig.deliversStatusBetweenLoops = false
         for group: UInt32 in [1, 2] { rig.lead(0, group: group) }
-        #expect(scan(rig, client, count: 10) == (0..<20).map { "key\($0)" }.sorted())
+        expect(scan(rig, client, count: 10), equals: (0..<20).map { "key\($0)" }.sorted())
     }
 
     @Test("SCAN sees the connection's own writes and not its later ones", arguments: [1, 2])
@@ -201,23 +202,23 @@ import Testing
         let rig = try ClusterRig(loops: loops)
         let client = rig.connect(0)
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
-        #expect(rig.run([Self.reached, Self.other], on: client) == "")
-        #expect(rig.run([["SCAN", "0"], ["SET", "{b}late", "1"]], on: client) == "")
+        expect(rig.run([Self.reached, Self.other], on: client), equals: "")
+        expect(rig.run([["SCAN", "0"], ["SET", "{b}late", "1"]], on: client), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 200)
         let replies = rig.take(client)
-        #expect(replies.contains("*2\r\n$1\r\n0\r\n*2\r\n"), "\(replies)")
+        expect(replies.contains("*2\r\n$1\r\n0\r\n*2\r\n"), "\(replies)")
     }
 
     @Test("SCAN does not answer from a shard that is led without a lease", arguments: [1, 2])
     func scanWithoutLease(loops: Int) throws {
         let rig = try ClusterRig(loops: loops)
         let client = rig.connect(0)
-        #expect(rig.run([Self.other], on: client) == "+OK\r\n")
+        expect(rig.run([Self.other], on: client), equals: "+OK\r\n")
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
         rig.advance(milliseconds: 290)
-        #expect(rig.run([["SCAN", "0"]], on: client) == "")
+        expect(rig.run([["SCAN", "0"]], on: client), equals: "")
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(client) == "-CLUSTERDOWN The cluster is down\r\n")
+        expect(rig.take(client), equals: "-CLUSTERDOWN The cluster is down\r\n")
     }
 }

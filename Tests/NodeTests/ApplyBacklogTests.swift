@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -45,8 +46,8 @@ import Testing
     @Test("the up-to-date follower wins", arguments: [1, 2], [false, true])
     func election(current: Int, isRefused: Bool) throws {
         let rig = try cluster(current: [0, current])
-        #expect(failOver(rig, isRefused: isRefused) <= (isRefused ? 150 : 600))
-        #expect(rig.leader(of: 1) == current)
+        expect(failOver(rig, isRefused: isRefused), atMost: (isRefused ? 150 : 600))
+        expect(rig.leader(of: 1), equals: current)
     }
 
     @Test("a follower that alone has the whole log wins, and hands over")
@@ -55,48 +56,48 @@ import Testing
         let rig = try cluster(current: [0, current])
         rig.delivers = { from, to, _ in from != 0 || to != current }
         _ = rig.run([["INCR", "{b}n"]], on: rig.connect(0))
-        #expect(failOver(rig) <= 200 && rig.leader(of: 1) == 3 - current)
+        expect(failOver(rig) <= 200 && rig.leader(of: 1) == 3 - current)
         run(rig, milliseconds: 200, working: [current])
-        #expect(rig.leader(of: 1) == current)
+        expect(rig.leader(of: 1), equals: current)
         let client = rig.connect(current)
         let early = rig.run([["GET", "{b}n"]], on: client)
         run(rig, milliseconds: 100, working: [current])
-        #expect(early + rig.take(client) == "$1\r\n4\r\n")
+        expect(early + rig.take(client), equals: "$1\r\n4\r\n")
     }
 
     @Test("a leader is elected, and stays, when all survivors have a backlog") func allBehind()
         throws
     {
         let rig = try cluster(current: [0])
-        #expect(failOver(rig) <= 1200)
+        expect(failOver(rig), atMost: 1200)
         let term = rig.inspect(1)?.term
         rig.advance(milliseconds: 2000)
-        #expect(rig.inspect(1)?.term == term && rig.leader(of: 1) != nil)
+        expect(rig.inspect(1)?.term == term && rig.leader(of: 1) != nil)
     }
 
     @Test("a script that runs on all replicas delays no failover") func allBusy() throws {
         let rig = try cluster(current: [])
-        #expect((0..<3).allSatisfy { rig.status($0, group: 1)?.isBusy == true })
-        #expect(failOver(rig) <= 150)
+        expect((0..<3).allSatisfy { rig.status($0, group: 1)?.isBusy == true })
+        expect(failOver(rig), atMost: 150)
     }
 
     @Test("a leader that gives way chooses the up-to-date follower", arguments: [1, 2])
     func successor(current: Int) throws {
         let rig = try cluster(current: [0, current])
         let behind = rig.status(0, group: 1)?.followers.filter(\.hasApplyBacklog).map(\.member.node)
-        #expect(behind == [ClusterRig.nodeID(3 - current)])
-        #expect(rig.status(3 - current, group: 1)?.isBusy == false, "or it would stay ready")
+        expect(behind, equals: [ClusterRig.nodeID(3 - current)])
+        expect(rig.status(3 - current, group: 1)?.isBusy, equals: false, "or it would stay ready")
         rig.setDisk(of: 0, isHung: true)
         _ = rig.run([["INCR", "{b}n"]], on: rig.connect(0))
         for _ in 0..<1000 where rig.leader(of: 1) == 0 { rig.advance(milliseconds: 10) }
-        #expect(rig.leader(of: 1) == current)
+        expect(rig.leader(of: 1), equals: current)
     }
 
     @Test("a replica that was asked to lead doesn't hand back") func transferred() throws {
         let rig = try cluster(current: [0, 1])
         rig.tell(0, .transferLeadership(GroupID(1), to: ClusterRig.nodeID(2)))
         rig.advance(milliseconds: 1000)
-        #expect(rig.leader(of: 1) == 2)
+        expect(rig.leader(of: 1), equals: 2)
     }
 
     @Test(
@@ -107,13 +108,15 @@ import Testing
         var stated: [RaftMessage] = []
         rig.alters = { _, message in if message.appliedIndex > .zero { stated.append(message) } }
         rig.advance(milliseconds: 100)
-        #expect(stated.isEmpty == (level < 15))
+        expect(stated.isEmpty, equals: (level < 15))
         guard var message = stated.first else { return }
         var (long, short) = ([UInt8](), [UInt8]())
         message.encodeSized(into: &long)
         message.appliedIndex = .zero
         message.encodeSized(into: &short)
-        #expect(long.dropFirst(4).dropLast(8) == short.dropFirst(4), "older releases skip the end")
+        expect(
+            long.dropFirst(4).dropLast(8), equals: short.dropFirst(4), "older releases skip the end"
+        )
     }
 
     @Test(
@@ -126,8 +129,8 @@ import Testing
         backlog.note(
             applied: LogIndex(1) + countPerSample, goal: goal,
             now: Instant.zero.advanced(milliseconds: 50))
-        #expect(backlog.isLong == isLong)
+        expect(backlog.isLong, equals: isLong)
         backlog.note(applied: goal, goal: goal, now: Instant.zero.advanced(milliseconds: 60))
-        #expect(!backlog.isLong)
+        expect(!backlog.isLong)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -15,14 +16,14 @@ import Testing
         let rig = try founded()
         let clients = (0..<20).map { _ in rig.connect() }
         for client in clients { rig.receive(resp(["INCR", "n"]), on: client) }
-        for client in clients { #expect(rig.takeReceived(client.id).isEmpty) }
+        for client in clients { expect(rig.takeReceived(client.id).isEmpty) }
         rig.advance(milliseconds: 10)
         for (number, client) in clients.enumerated() {
-            #expect(rig.takeReceived(client.id) == ":\(number + 1)\r\n")
+            expect(rig.takeReceived(client.id), equals: ":\(number + 1)\r\n")
         }
         for client in clients { rig.receive(resp(["GET", "n"]), on: client) }
         rig.advance(milliseconds: 10)
-        for client in clients { #expect(rig.takeReceived(client.id) == "$2\r\n20\r\n") }
+        for client in clients { expect(rig.takeReceived(client.id), equals: "$2\r\n20\r\n") }
     }
 
     @Test("are followed by what came behind them in the same turn")
@@ -34,7 +35,7 @@ import Testing
         rig.receive(String(rest.prefix(9)), on: client)
         rig.receive(String(rest.dropFirst(9)), on: client)
         rig.advance(milliseconds: 10)
-        #expect(rig.takeReceived(client.id) == "+OK\r\n$1\r\n1\r\n$1\r\nx\r\n")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n$1\r\n1\r\n$1\r\nx\r\n")
     }
 
     @Test("are done though their client has gone in the same turn")
@@ -43,18 +44,18 @@ import Testing
         let (client, other) = (rig.connect(), rig.connect())
         rig.receive(resp(["SET", "a", "1"]), on: client)
         rig.disconnect(client)
-        #expect(rig.run([["GET", "a"]], on: other) == "$1\r\n1\r\n")
+        expect(rig.run([["GET", "a"]], on: other), equals: "$1\r\n1\r\n")
     }
 
     @Test("have a pending reply meanwhile, so that no stop ends the connection before")
     func owed() throws {
         let rig = try founded()
         let client = rig.connect()
-        #expect(rig.owesNothing(client))
+        expect(rig.owesNothing(client))
         rig.receive(resp(["SET", "a", "1"]), on: client)
-        #expect(!rig.owesNothing(client))
+        expect(!rig.owesNothing(client))
         rig.advance(milliseconds: 10)
-        #expect(rig.takeReceived(client.id) == "+OK\r\n" && rig.owesNothing(client))
+        expect(rig.takeReceived(client.id) == "+OK\r\n" && rig.owesNothing(client))
     }
 
     @Test("are not done for a client that takes the place of one that has gone")
@@ -64,8 +65,8 @@ import Testing
         rig.receive(resp(["INCR", "a"]), on: first)
         rig.disconnect(first)
         let second = rig.connect()
-        #expect(second.id.index == first.id.index)
-        #expect(rig.run([["GET", "a"]], on: second) == "$1\r\n1\r\n")
+        expect(second.id.index, equals: first.id.index)
+        expect(rig.run([["GET", "a"]], on: second), equals: "$1\r\n1\r\n")
     }
 
     @Test("are refused as others are: without authentication, and in the middle of one")
@@ -76,8 +77,8 @@ import Testing
         rig.receive(resp(["GET", "a"]), on: client)
         rig.receive(resp(["AUTH", "p"]) + resp(["GET", "a"]), on: client)
         rig.advance(milliseconds: 10)
-        #expect(
-            rig.takeReceived(client.id)
-                == "-NOAUTH Authentication required.\r\n+OK\r\n$-1\r\n")
+        expect(
+            rig.takeReceived(client.id),
+            equals: "-NOAUTH Authentication required.\r\n+OK\r\n$-1\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Node
@@ -28,20 +29,20 @@ import Testing
             ranks.remove(at: queue.shards.firstIndex(of: shard) ?? 0)
             queue.remove(shard)
         }
-        #expect(order == [3, 2, 1, 0])
-        #expect(queue.isEmpty)
+        expect(order, equals: [3, 2, 1, 0])
+        expect(queue.isEmpty)
     }
 
     @Test("stays with a shard until that has spent its limit") func limit() {
         var queue = Self.queue(2)
-        #expect(queue.choose(by: [Self.rank(2), Self.rank(1)]) == ShardIndex(1))
+        expect(queue.choose(by: [Self.rank(2), Self.rank(1)]), equals: ShardIndex(1))
         queue.spend(99, limit: 100)
-        #expect(queue.current == ShardIndex(1))
+        expect(queue.current, equals: ShardIndex(1))
         queue.spend(1, limit: 100)
-        #expect(queue.current == nil)
-        #expect(queue.choose(by: [Self.rank(2), Self.rank(1)]) == ShardIndex(1))
+        expectNil(queue.current)
+        expect(queue.choose(by: [Self.rank(2), Self.rank(1)]), equals: ShardIndex(1))
         queue.spend(99, limit: 100)
-        #expect(queue.current == ShardIndex(1))
+        expect(queue.current, equals: ShardIndex(1))
     }
 
     @Test("passes nobody over too often") func starvation() {
@@ -51,9 +52,9 @@ import Testing
         let order = (0..<200).map { _ in queue.choose(by: ranks)?.rawValue ?? -1 }
         for shard in 1...2 {
             let turns = order.indices.filter { order[$0] == shard }
-            #expect(turns.count >= 5, "\(order)")
+            expect(turns.count, atLeast: 5, "\(order)")
             for (turn, next) in zip(turns, turns.dropFirst()) {
-                #expect(next - turn <= BacklogQueue.patience + 3, "\(order)")
+                expect(next - turn, atMost: BacklogQueue.patience + 3, "\(order)")
             }
         }
     }

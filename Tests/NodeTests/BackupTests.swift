@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Node
 import Primitives
@@ -13,7 +14,7 @@ import Testing
         let client = rig.connect(0)
         for number in 0..<20 {
             let value = String(repeating: "v", count: 500)
-            #expect(rig.run([["SET", "{b}\(number)", value]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}\(number)", value]], on: client), equals: "+OK\r\n")
         }
         return rig
     }
@@ -32,7 +33,7 @@ import Testing
             let reply = rig.run([["BACKUP.READ", slot, "\(index)", "0"]], on: client)
             if reply != "$-1\r\n" {
                 let found = numbers(reply)
-                return try #require(found.count == 2 ? (found[0], found[1]) : nil, "\(reply)")
+                return try require(found.count == 2 ? (found[0], found[1]) : nil, "\(reply)")
             }
             rig.advance(milliseconds: 100)
         }
@@ -46,13 +47,13 @@ import Testing
         let rig = try Self.cluster(loops: loops)
         let client = rig.connect(0)
         for round in 0..<3 {
-            #expect(rig.run([["SET", "{b}", "\(round)"]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}", "\(round)"]], on: client), equals: "+OK\r\n")
             let shard = Self.numbers(rig.run([["BACKUP.SHARD", Self.slot]], on: client))
-            let applied = try #require(rig.inspect(0, group: UInt32(shard[0]))?.appliedIndex)
-            #expect(shard[1] == Int(applied.rawValue))
+            let applied = try require(rig.inspect(0, group: UInt32(shard[0]))?.appliedIndex)
+            expect(shard[1], equals: Int(applied.rawValue))
             let found = try Self.beginning(shard[1], rig, client)
-            #expect(found.index >= shard[1])
-            #expect(found.byteCount > 10_000)
+            expect(found.index, atLeast: shard[1])
+            expect(found.byteCount, above: 10_000)
         }
     }
 
@@ -63,9 +64,9 @@ import Testing
         let shard = Self.numbers(rig.run([["BACKUP.SHARD", Self.slot]], on: client))
         let first = try Self.beginning(shard[1], rig, client)
         if isDamaged {
-            #expect(rig.changeSnapshots(on: 0) { $0[1500] ^= 8 })
+            expect(rig.changeSnapshots(on: 0) { $0[1500] ^= 8 })
         } else {
-            #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
             _ = try Self.beginning(first.index + 1, rig, client)
             rig.advance(milliseconds: 1000)
         }
@@ -74,18 +75,18 @@ import Testing
             rig.run([["BACKUP.READ", Self.slot, "\(first.index)", "\(offset)"]], on: client)
                 .hasPrefix("-NOSNAPSHOT")
         }
-        #expect(refusal != nil)
+        expect(refusal != nil)
         _ = try Self.beginning(first.index, rig, client)
-        #expect(rig.counters(0).damagedSnapshots == (isDamaged ? 1 : 0))
+        expect(rig.counters(0).damagedSnapshots, equals: (isDamaged ? 1 : 0))
     }
 
     @Test("are for clients of the cluster listener, and need what they say") func refused() throws {
         let rig = try Self.cluster()
         let (client, plain) = (rig.connect(0), rig.connect(0, .plain))
-        #expect(
-            rig.run([["BACKUP.SHARD", "1"]], on: plain)
-                == "-ERR backups go through the cluster listener\r\n")
-        #expect(rig.run([["BACKUP.SHARD", "16384"]], on: client) == "-ERR Invalid slot\r\n")
+        expect(
+            rig.run([["BACKUP.SHARD", "1"]], on: plain),
+            equals: "-ERR backups go through the cluster listener\r\n")
+        expect(rig.run([["BACKUP.SHARD", "16384"]], on: client), equals: "-ERR Invalid slot\r\n")
         for words in [
             ["16", "{b}", "0", "x"], ["sharded", "{b}", "-1", "x"],
             ["sharded", "{b}", "0", "x", "y"],
@@ -93,8 +94,8 @@ import Testing
             ["sharded", "{b}", "0", "", "LAST"],
         ] {
             let reply = rig.run([["BACKUP.WRITE"] + words], on: client)
-            #expect(reply.hasPrefix("-ERR") || reply.hasPrefix("-NOPARTS"), "\(words)")
+            expect(reply.hasPrefix("-ERR") || reply.hasPrefix("-NOPARTS"), "\(words)")
         }
-        #expect(rig.run([["EXISTS", "{b}"]], on: client) == ":0\r\n")
+        expect(rig.run([["EXISTS", "{b}"]], on: client), equals: ":0\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -52,43 +53,43 @@ import Testing
     @Test("times out in order, except for served and unlimited requests") func order() {
         let (late, early, served) = (block(1, for: 30), block(2, for: 20), block(3, for: 25))
         _ = (block(4, for: 0), block(5, for: .max))
-        #expect(timeouts(at: 19) == [])
-        #expect(timeouts(at: 30, served: served) == [.expired(early), .expired(late)])
-        #expect(timeouts(at: 1_000_000) == [])
+        expect(timeouts(at: 19), equals: [])
+        expect(timeouts(at: 30, served: served), equals: [.expired(early), .expired(late)])
+        expect(timeouts(at: 1_000_000), equals: [])
     }
 
     @Test("reports a write that outlasts its grace period") func grace() {
         let write = block(1, isRead: false, for: 10)
-        #expect(timeouts(at: 10) == [.expired(write)])
-        #expect(timeouts(at: 109) == [])
-        #expect(timeouts(at: 110) == [.unresolved(write)])
-        #expect(timeouts(at: 1000) == [])
+        expect(timeouts(at: 10), equals: [.expired(write)])
+        expect(timeouts(at: 109), equals: [])
+        expect(timeouts(at: 110), equals: [.unresolved(write)])
+        expect(timeouts(at: 1000), equals: [])
     }
 
     @Test("drops the deadlines of ended waits") func compaction() {
         let places = (1...100).map { block($0, for: 10) }
         for _ in 1..<100 { blocked.noteEnd { $0 == places[0] } }
-        #expect(timeouts(at: 10) == [.expired(places[0])])
+        expect(timeouts(at: 10), equals: [.expired(places[0])])
     }
 
     @Test("wakes reads in batches, and finishes a pass before it repeats") func batches() {
         let line = line(ofCount: 600)
-        #expect(run(blocked.wake(line, on: shard)) == Array(1...500))
-        #expect(run(blocked.wake(line, on: shard)) == [])
+        expect(run(blocked.wake(line, on: shard)), equals: Array(1...500))
+        expect(run(blocked.wake(line, on: shard)), equals: [])
         for batch in [501...600, 1...500, 501...600] as [ClosedRange<UInt64>] {
-            #expect(blocked.takeWakeups().flatMap { run($0) } == Array(batch))
+            expect(blocked.takeWakeups().flatMap { run($0) }, equals: Array(batch))
         }
-        #expect(blocked.hasWakeups == false)
+        expect(blocked.hasWakeups, equals: false)
     }
 
     @Test("wakes one competing read per change or pause") func pacing() {
         let line = line(ofCount: 4)
-        #expect(run(blocked.wake(line, on: shard), wasServed: true) == [1])
-        #expect(blocked.hasRunnableWakeup { _ in true } == false)
-        #expect(run(blocked.wake(line, on: shard), wasServed: true) == [2])
+        expect(run(blocked.wake(line, on: shard), wasServed: true), equals: [1])
+        expect(blocked.hasRunnableWakeup { _ in true }, equals: false)
+        expect(run(blocked.wake(line, on: shard), wasServed: true), equals: [2])
         let paused = blocked.takeWakeups().first
-        #expect([paused?.isDue(at: 1001), paused?.isDue(at: 1002)] == [false, true])
-        #expect(run(paused, wasServed: false) == [3])
-        #expect(blocked.hasWakeups == false)
+        expect([paused?.isDue(at: 1001), paused?.isDue(at: 1002)], equals: [false, true])
+        expect(run(paused, wasServed: false), equals: [3])
+        expect(blocked.hasWakeups, equals: false)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -27,7 +28,7 @@ import Topology
         rig.link()
         return lines.enumerated().map { number, line in
             let client = rig.connect((number + 1) % 3, .plain)
-            #expect(ask(line, on: client) == "")
+            expect(ask(line, on: client), equals: "")
             return client
         }
     }
@@ -35,28 +36,28 @@ import Topology
     private func replies(_ clients: [ClusterRig.Client]) -> [String] {
         let replies = clients.map { Self.words(rig.take($0)) }
         rig.advance(milliseconds: 100)
-        #expect(rig.stateHash(0) == rig.stateHash(1) && rig.stateHash(0) == rig.stateHash(2))
+        expect(rig.stateHash(0) == rig.stateHash(1) && rig.stateHash(0) == rig.stateHash(2))
         return replies
     }
 
     @Test("each element goes to one client, in the order in which they came") func order() {
         let clients = wait("BLPOP a 0", "BZPOPMIN a 0", "BLMPOP 0 2 b a RIGHT", "BRPOP a 0")
-        #expect(ask("RPUSH a x y") == ":2")
-        #expect(replies(clients) == ["a x", "", "a y", ""])
-        #expect(ask("SET a text; DEL a; ZADD c 5 z; RENAME c a") == "+OK :1 :1 +OK")
-        #expect(replies(clients) == ["", "a z 5", "", ""])
+        expect(ask("RPUSH a x y"), equals: ":2")
+        expect(replies(clients), equals: ["a x", "", "a y", ""])
+        expect(ask("SET a text; DEL a; ZADD c 5 z; RENAME c a"), equals: "+OK :1 :1 +OK")
+        expect(replies(clients), equals: ["", "a z 5", "", ""])
     }
 
     @Test("who has its turn at one key takes nothing from another") func turn() {
         let clients = wait("BLPOP b 0", "BLPOP b a 0")
         ask("MULTI; RPUSH a x; RPUSH b y; EXEC")
-        #expect(replies(clients) == ["b y", "a x"])
+        expect(replies(clients), equals: ["b y", "a x"])
     }
 
     @Test("who waits to move an element to a list is not in that list's line") func target() {
         let clients = wait("BLMOVE a b LEFT LEFT 0", "BLPOP b 0")
         ask("RPUSH b x")
-        #expect(replies(clients) == ["", "b x"])
+        expect(replies(clients), equals: ["", "b x"])
     }
 
     @Test(
@@ -64,8 +65,8 @@ import Topology
         arguments: ["RPUSH a x", "MULTI; FLUSHDB; RPUSH a x; EXEC"])
     func chain(start: String) {
         let clients = wait("BRPOPLPUSH b a 0", "BRPOPLPUSH a b 0", "BRPOPLPUSH a c 0")
-        #expect(ask(start + "; LRANGE c 0 -1").hasSuffix(":1 x"))
-        #expect(replies(clients) == ["x", "x", "x"])
+        expect(ask(start + "; LRANGE c 0 -1").hasSuffix(":1 x"))
+        expect(replies(clients), equals: ["x", "x", "x"])
     }
 
     @Test("a client waits on with the next leader, for the time that is left") func failover() {
@@ -74,15 +75,15 @@ import Topology
         rig.lead(1)
         rig.advance(milliseconds: 1000)
         ask("RPUSH a x")
-        #expect(replies(clients) == ["a x", ""])
+        expect(replies(clients), equals: ["a x", ""])
         rig.advance(milliseconds: 2700)
-        #expect(replies(clients) == ["", "*-1"])
+        expect(replies(clients), equals: ["", "*-1"])
     }
 
     @Test("no command reaches the log while a node may not know it") func level() {
         rig.link(applyLevel: ApplyLevel.collections - 1)
-        #expect(ask("RPUSH a x").hasPrefix("-ERR level 3 is needed for 'rpush'"))
-        #expect(ask("MULTI; SET a 1; SADD b x; EXEC").contains("-EXECABORT"))
+        expect(ask("RPUSH a x").hasPrefix("-ERR level 3 is needed for 'rpush'"))
+        expect(ask("MULTI; SET a 1; SADD b x; EXEC").contains("-EXECABORT"))
         // The cluster has the level before its shards have it.
         let levels = (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: 3) }
         rig.propose(.setLevels(levels))
@@ -90,6 +91,6 @@ import Topology
         var reply = ask("RPUSH a x", on: client)
         rig.advance(milliseconds: 200)
         reply += Self.words(rig.take(client))
-        #expect(reply == ":1")
+        expect(reply, equals: ":1")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -46,15 +47,15 @@ import Testing
                 var bytes: [UInt8] = []
                 keys.encode(into: &bytes)
                 var reader = ByteReader(bytes)
-                #expect(try BusyKeys(reading: &reader) == keys && reader.isAtEnd)
+                expect(try BusyKeys(reading: &reader) == keys && reader.isAtEnd)
             }
             let found = BusyKeys(ofCluster: told)
-            #expect(found.streams.map(\.name.key) == ["wide", "late"].map { Array($0.utf8) })
-            #expect(found.streams.last?.name == name("late", .whole(3)))
-            #expect(found.streams.map(\.burden) == [50, 1])
-            #expect(found.streams.map { $0.pendingCount > 0 } == [true, false])
-            #expect(found.locks.map(\.name) == [name("lock")])
-            #expect(found.locks.map(\.holderCount) == [1])
+            expect(found.streams.map(\.name.key), equals: ["wide", "late"].map { Array($0.utf8) })
+            expect(found.streams.last?.name, equals: name("late", .whole(3)))
+            expect(found.streams.map(\.burden), equals: [50, 1])
+            expect(found.streams.map { $0.pendingCount > 0 }, equals: [true, false])
+            expect(found.locks.map(\.name), equals: [name("lock")])
+            expect(found.locks.map(\.holderCount), equals: [1])
             rig = try LoopRig(folders: folders)
         }
     }
@@ -73,11 +74,11 @@ import Testing
 
     @Test("count once if two nodes tell of them, and the worst twenty are kept") func merging() {
         let many = node((0..<50).map { stream(name("s\($0)"), lag: $0) })
-        #expect(many.streams.map(\.lag) == (30..<50).reversed())
+        expect(many.streams.map(\.lag), equals: (30..<50).reversed())
         let other = node([("s49", 7), ("new", 48), ("s31", 100)].map { stream(name($0), lag: $1) })
         let all = BusyKeys(ofCluster: [many, other])
-        #expect(all.streams.count == 20)
-        #expect(all.streams.prefix(4).map(\.lag) == [100, 49, 48, 48])
+        expect(all.streams.count, equals: 20)
+        expect(all.streams.prefix(4).map(\.lag), equals: [100, 49, 48, 48])
     }
 
     @Test("have the group of a sharded stream that is behind in all partitions together")
@@ -87,9 +88,9 @@ import Testing
         var first = node([stream(wide, "one", lag: 10), stream(wide, "all", lag: 9)])
         first.add(shardedStream: BusyKeys.Name(origin, key: Array("wide".utf8).span))
         let all = BusyKeys(ofCluster: [first, node([stream(wide, "all", lag: 9)])])
-        #expect(all.streams.map(\.lag) == [18])
-        #expect(all.streams.map(\.group) == [Array("all".utf8)])
-        #expect(all.streams.map(\.name.key) == [Array("wide".utf8)])
+        expect(all.streams.map(\.lag), equals: [18])
+        expect(all.streams.map(\.group), equals: [Array("all".utf8)])
+        expect(all.streams.map(\.name.key), equals: [Array("wide".utf8)])
     }
 
     @Test(
@@ -105,7 +106,7 @@ import Testing
         rig.advance(milliseconds: 1500)
         rig.advance(milliseconds: 1500)
         let found = BusyKeys(ofCluster: told(by: rig, loops: 1))
-        #expect(found.streams.map(\.name.key.count) == [128])
-        #expect(found.streams.map(\.group.count) == [128])
+        expect(found.streams.map(\.name.key.count), equals: [128])
+        expect(found.streams.map(\.group.count), equals: [128])
     }
 }

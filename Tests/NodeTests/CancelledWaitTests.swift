@@ -1,3 +1,4 @@
+import Expectations
 import Gossip
 import Primitives
 import Testing
@@ -31,9 +32,9 @@ import Testing
             for worker in workers { rig.receive([Self.pop], on: worker) }
             if isApplied { rig.settle() }
             for worker in workers { rig.end(worker, isReset: isReset) }
-            #expect(rig.run([Self.push, ["DEL", "q"]], on: producer) == ":1\r\n:1\r\n")
+            expect(rig.run([Self.push, ["DEL", "q"]], on: producer), equals: ":1\r\n:1\r\n")
             rig.advance(milliseconds: 100)
-            #expect(isReset || workers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
+            expect(isReset || workers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
         }
     }
 
@@ -42,14 +43,14 @@ import Testing
     {
         let rig = try Self.cluster()
         let (worker, producer) = (rig.connect(0, .plain), rig.connect(0, .plain))
-        #expect(rig.run([["CLIENT", "PAUSE", "100", "WRITE"]], on: producer) == "")
+        expect(rig.run([["CLIENT", "PAUSE", "100", "WRITE"]], on: producer), equals: "")
         rig.advance(milliseconds: 10)
-        #expect(rig.take(producer) == "+OK\r\n")
-        #expect(rig.run([Self.pop], on: worker) == "" && !rig.isPaused(worker))
+        expect(rig.take(producer), equals: "+OK\r\n")
+        expect(rig.run([Self.pop], on: worker) == "" && !rig.isPaused(worker))
         rig.end(worker)
         rig.receive([Self.push], on: producer)
         rig.advance(milliseconds: 200)
-        #expect(Self.length(in: rig) == ":1\r\n" && rig.isClosed(worker))
+        expect(Self.length(in: rig) == ":1\r\n" && rig.isClosed(worker))
     }
 
     @Test("a half-closed client gets the elements that were there", arguments: [0, 1])
@@ -60,7 +61,7 @@ import Testing
             [Self.push + ["job"], Self.pop, Self.pop, ["INCR", "n"], Self.pop], on: client)
         rig.end(client)
         rig.advance(milliseconds: 100)
-        #expect(
+        expect(
             rig.take(client) == ":2\r\n" + Self.job + Self.job + ":1\r\n" && rig.isClosed(client))
     }
 
@@ -77,32 +78,32 @@ import Testing
                     leader: ClusterRig.nodeID(0))
             ]))
         let worker = rig.connect(node, .plain)
-        #expect(rig.run([Self.pop], on: worker) == "")
+        expect(rig.run([Self.pop], on: worker), equals: "")
         let index = rig.inspect(0)?.appliedIndex
         rig.advance(milliseconds: 1500)
-        #expect(rig.inspect(0)?.appliedIndex == index, "keepalives hold its place")
+        expect(rig.inspect(0)?.appliedIndex, equals: index, "keepalives hold its place")
         rig.deliversBulk = { from, to in from != node && to != node }
         rig.advance(milliseconds: 600)
-        #expect(rig.run([Self.push], on: rig.connect(0, .plain)) == ":1\r\n")
-        #expect(Self.length(in: rig) == ":1\r\n")
+        expect(rig.run([Self.push], on: rig.connect(0, .plain)), equals: ":1\r\n")
+        expect(Self.length(in: rig), equals: ":1\r\n")
         // The refusal is lost, and only the leader's link has broken.
         rig.deliversBulk = { _, _ in true }
         rig.link()
         rig.advance(milliseconds: 1500)
-        #expect(rig.take(worker) == Self.job)
+        expect(rig.take(worker), equals: Self.job)
     }
 
     @Test("a disconnection that is lost with a link takes effect with the next link")
     func lostClose() throws {
         let rig = try Self.cluster()
         let (gone, other) = (rig.connect(1, .plain), rig.connect(1, .plain))
-        #expect(rig.run([Self.pop], on: gone) + rig.run([Self.pop], on: other) == "")
+        expect(rig.run([Self.pop], on: gone) + rig.run([Self.pop], on: other), equals: "")
         rig.deliversBulk = { _, _ in false }
         rig.disconnect(gone)
         rig.deliversBulk = { _, _ in true }
         rig.link()
-        #expect(rig.run([Self.push], on: rig.connect(0, .plain)) == ":1\r\n")
-        #expect(rig.take(other) == Self.job)
+        expect(rig.run([Self.push], on: rig.connect(0, .plain)), equals: ":1\r\n")
+        expect(rig.take(other), equals: Self.job)
     }
 
     @Test("a request that was answered -UNCERTAIN doesn't block later") func uncertain() throws {
@@ -110,12 +111,12 @@ import Testing
         rig.link()
         let client = rig.connect(0, .plain)
         rig.setDisk(of: 0, isHung: true)
-        #expect(rig.run([Self.pop], on: client) == "")
+        expect(rig.run([Self.pop], on: client), equals: "")
         rig.advance(milliseconds: 200)
-        #expect(rig.take(client).hasPrefix("-UNCERTAIN"))
+        expect(rig.take(client).hasPrefix("-UNCERTAIN"))
         rig.setDisk(of: 0)
         rig.settle()
-        #expect(rig.run([Self.push, ["LLEN", "q"]], on: client) == ":1\r\n:1\r\n")
+        expect(rig.run([Self.push, ["LLEN", "q"]], on: client), equals: ":1\r\n:1\r\n")
     }
 
     @Test("a leader that was deposed during a cancellation takes writes when it leads again")
@@ -125,23 +126,23 @@ import Testing
         // The followers get the first write. The pop stays in the open batch, and fails before that write commits.
         rig.setDisk(of: 0, isHung: true)
         rig.delivers = { _, to, _ in to != 0 }
-        #expect(rig.run([["INCR", "n"]], on: writer) + rig.run([Self.pop], on: worker) == "")
+        expect(rig.run([["INCR", "n"]], on: writer) + rig.run([Self.pop], on: worker), equals: "")
         rig.disconnect(worker)
         rig.advance(milliseconds: 2000)
         rig.setDisk(of: 0)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 2000)
-        #expect(rig.take(writer) == ":1\r\n")
+        expect(rig.take(writer), equals: ":1\r\n")
         rig.lead(0)
-        #expect(rig.leader(of: 1) == 0 && rig.run([["INCR", "n"]], on: writer) == ":2\r\n")
+        expect(rig.leader(of: 1) == 0 && rig.run([["INCR", "n"]], on: writer) == ":2\r\n")
     }
 
     @Test("nodes of an earlier release send no keepalives, and keep their waits")
     func earlierRelease() throws {
         let rig = try Self.cluster(level: ApplyLevel.users)
-        #expect(rig.run([Self.pop], on: rig.connect(1, .plain)) == "")
+        expect(rig.run([Self.pop], on: rig.connect(1, .plain)), equals: "")
         let (index, byteCount) = (rig.inspect(0)?.appliedIndex, rig.bulkByteCount)
         rig.advance(milliseconds: 1500)
-        #expect(rig.inspect(0)?.appliedIndex == index && rig.bulkByteCount == byteCount)
+        expect(rig.inspect(0)?.appliedIndex == index && rig.bulkByteCount == byteCount)
     }
 }

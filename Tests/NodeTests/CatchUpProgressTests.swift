@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -27,7 +28,7 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
         for (second, remainder) in remainders.enumerated() {
             estimator.record(remainder: remainder, now: at(second))
         }
-        #expect(estimator.seconds(now: at(remainders.count - 1)) == seconds)
+        expect(estimator.seconds(now: at(remainders.count - 1)), equals: seconds)
     }
 
     private func work(
@@ -46,11 +47,13 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
             [work(1, .loadingSnapshots, 50, of: 100), work(2, .loadingSnapshots, 0, of: 900)],
             now: at(0))
         _ = tracker.sample([applying, work(2, .loadingSnapshots, 100, of: 900)], now: at(1))
-        #expect(
-            tracker.sample([applying, work(2, .loadingSnapshots, 300, of: 900)], now: at(2))
-                == CatchUpProgress(.loadingSnapshots, done: 400, total: 1000, seconds: 3))
-        #expect(tracker.sample([applying], now: at(3)) == CatchUpProgress(.applyingLog, total: 400))
-        #expect(tracker.sample([], now: at(4)) == nil)
+        expect(
+            tracker.sample([applying, work(2, .loadingSnapshots, 300, of: 900)], now: at(2)),
+            equals: CatchUpProgress(.loadingSnapshots, done: 400, total: 1000, seconds: 3))
+        expect(
+            tracker.sample([applying], now: at(3)),
+            equals: CatchUpProgress(.applyingLog, total: 400))
+        expectNil(tracker.sample([], now: at(4)))
     }
 
     @Test("allows for new writes, and waits when nothing arrives") func log() {
@@ -60,8 +63,9 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
                 [work(1, .applyingLog, applied, of: 1000 + 50 * second, isActive: false)],
                 now: at(second))
         }
-        #expect(samples[2] == CatchUpProgress(.applyingLog, done: 200, total: 1100, seconds: 18))
-        #expect(samples.map { $0?.phase == .waiting } == [true, false, false, false, true])
+        expect(
+            samples[2], equals: CatchUpProgress(.applyingLog, done: 200, total: 1100, seconds: 18))
+        expect(samples.map { $0?.phase == .waiting }, equals: [true, false, false, false, true])
     }
 
     @Test("is sent only to peers that can read it", arguments: [nil, 3])
@@ -71,17 +75,17 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
         let message = HomeMessage.condition([], isSlow: false, memory: nil, progress: progress)
         let amounts: [UInt8] = [2, 3, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0]
         let estimate: [UInt8] = seconds == nil ? [255, 255, 255, 255] : [3, 0, 0, 0]
-        #expect(message.encode() == plain.encode() + amounts + estimate)
-        #expect(try HomeMessage(decoding: message.encode()) == message)
-        #expect(message.encode(for: ApplyLevel.longCommands - 1) == plain.encode())
+        expect(message.encode(), equals: plain.encode() + amounts + estimate)
+        try expect(HomeMessage(decoding: message.encode()), equals: message)
+        expect(message.encode(for: ApplyLevel.longCommands - 1), equals: plain.encode())
     }
 
     @Test("reports a copied data directory only to peers that know the flag") func copyFlag() throws
     {
         let plain = HomeMessage.condition([], isSlow: false, memory: nil)
         let message = HomeMessage.condition([], isSlow: false, memory: nil, isCopy: true)
-        #expect(message.encode() == plain.encode() + [8])
-        #expect(try HomeMessage(decoding: message.encode()) == message)
-        #expect(message.encode(for: ApplyLevel.failover - 1) == plain.encode())
+        expect(message.encode(), equals: plain.encode() + [8])
+        try expect(HomeMessage(decoding: message.encode()), equals: message)
+        expect(message.encode(for: ApplyLevel.failover - 1), equals: plain.encode())
     }
 }

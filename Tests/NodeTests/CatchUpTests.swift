@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -32,7 +33,7 @@ import Testing
         for number in 0..<kilobytes {
             let reply = rig.run(
                 [["SET", "{b}\(number % 30)", value], ["INCR", "{b}n"]], on: client)
-            #expect(reply.hasPrefix("+OK\r\n:"))
+            expect(reply.hasPrefix("+OK\r\n:"))
             rig.advance(milliseconds: 10)
         }
     }
@@ -57,7 +58,7 @@ import Testing
         rig.advance(milliseconds: 1000)
         rig.lead(0)
         expectCatchUp(rig, snapshots: 0)
-        #expect(rig.counters(0).entriesReadBack >= 190)
+        expect(rig.counters(0).entriesReadBack, atLeast: 190)
     }
 
     @Test("replaces what a deposed leader did not commit") func divergent() throws {
@@ -65,17 +66,17 @@ import Testing
         expectCatchUp(rig, snapshots: 0)
         rig.lead(2)
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
-        for _ in 0..<20 { #expect(rig.run([["INCR", "{b}lost"]], on: rig.connect(2)) == "") }
+        for _ in 0..<20 { expect(rig.run([["INCR", "{b}lost"]], on: rig.connect(2)), equals: "") }
         rig.advance(milliseconds: 2000)
         write(kilobytes: 100, to: rig)
         expectCatchUp(rig, snapshots: 0)
-        #expect(rig.counters(2).truncations == 1)
+        expect(rig.counters(2).truncations, equals: 1)
     }
 
     @Test("survives the leader's snapshots") func retained() throws {
         let rig = try cluster(snapshotAfter: 8192)
         write(kilobytes: 600, to: rig)
-        #expect(rig.retainedByteCount(0) > 0)
+        expect(rig.retainedByteCount(0), above: 0)
         expectCatchUp(rig, snapshots: 0)
     }
 
@@ -88,7 +89,7 @@ import Testing
         write(kilobytes: 120, to: rig)
         rig.lead(1)
         rig.advance(milliseconds: 500)
-        #expect(rig.retainedByteCount(1) > 0)
+        expect(rig.retainedByteCount(1), above: 0)
         expectCatchUp(rig, snapshots: 0)
     }
 
@@ -97,19 +98,19 @@ import Testing
         rig.advance(milliseconds: 11_000)
         for _ in 0..<20 {
             write(kilobytes: 20, to: rig)
-            #expect(rig.retainedByteCount(0) <= 2 * Self.segmentByteCount)
+            expect(rig.retainedByteCount(0), atMost: 2 * Self.segmentByteCount)
         }
-        #expect(rig.retainedByteCount(0) == 0)
+        expect(rig.retainedByteCount(0), equals: 0)
         expectCatchUp(rig, snapshots: 1)
     }
 
     @Test("retains nothing that a full disk needs") func fullDisk() throws {
         let rig = try cluster(snapshotAfter: 8192)
         write(kilobytes: 600, to: rig)
-        #expect(rig.retainedByteCount(0) > 0)
+        expect(rig.retainedByteCount(0), above: 0)
         rig.setDisk(of: 0, isFull: true)
         write(kilobytes: 150, to: rig)
-        #expect(rig.retainedByteCount(0) == 0)
+        expect(rig.retainedByteCount(0), equals: 0)
     }
 
     @Test("reports no corruption when a segment is recycled during a read") func recycled() throws {
@@ -121,10 +122,10 @@ import Testing
         let retained = rig.retainedByteCount(0)
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
         rig.advance(milliseconds: 11_000)
-        #expect(retained > 0 && rig.retainedByteCount(0) == 0)
+        expect(retained > 0 && rig.retainedByteCount(0) == 0)
         rig.holdsLogReads = false
         expectCatchUp(rig, snapshots: 1)
-        #expect(rig.counters(0).damagedLogReads == 0)
+        expect(rig.counters(0).damagedLogReads, equals: 0)
     }
 
     @Test("follows a single slow snapshot under steady writes") func afterSnapshot() throws {
@@ -137,7 +138,7 @@ import Testing
             rig.advance(milliseconds: 30)
         }
         rig.advance(milliseconds: 100)
-        #expect(rig.stateHash(2) == rig.stateHash(0))
+        expect(rig.stateHash(2), equals: rig.stateHash(0))
         expectCatchUp(rig, snapshots: 1)
     }
 
@@ -162,7 +163,7 @@ import Testing
             return bytes
         }
         expectCatchUp(rig, snapshots: 1)
-        #expect(rig.log(0).contains { $0.contains("corruption or read error in segment-") })
+        expect(rig.log(0).contains { $0.contains("corruption or read error in segment-") })
     }
 
     @Test("leaves an election to the replica that has applied more", arguments: [1, 2])
@@ -179,14 +180,14 @@ import Testing
         rig.advance(milliseconds: 100)
         rig.crash(0)
         rig.advance(milliseconds: 1000)
-        #expect(rig.leader(of: 1) == applied)
+        expect(rig.leader(of: 1), equals: applied)
     }
 
     @Test("applies backpressure per group, so a stalled one starves no other") func fairWindow() {
         var window = CatchUpWindow(limit: 1000, leastByteCount: 100)
         window.add(byteCount: 2000, through: LogIndex(9), of: GroupID(1))
         window.add(byteCount: 50, through: LogIndex(9), of: GroupID(2))
-        #expect(window.isClosed(for: GroupID(1)) && !window.isClosed(for: GroupID(2)))
+        expect(window.isClosed(for: GroupID(1)) && !window.isClosed(for: GroupID(2)))
     }
 
     @Test("pauses while the follower can't apply") func window() throws {
@@ -199,11 +200,11 @@ import Testing
         rig.advance(milliseconds: 1000)
         let readCount = rig.counters(0).entriesReadBack
         rig.advance(milliseconds: 1000)
-        #expect(rig.counters(0).entriesReadBack == readCount)
+        expect(rig.counters(0).entriesReadBack, equals: readCount)
         let (match, last) = (
-            try #require(rig.matchIndex(of: 2)), try #require(rig.matchIndex(of: 1))
+            try require(rig.matchIndex(of: 2)), try require(rig.matchIndex(of: 1))
         )
-        #expect(last - match > 150)
+        expect(last - match, above: 150)
         rig.holdsJobs = false
         rig.finishJobs()
         expectCatchUp(rig, snapshots: 0)

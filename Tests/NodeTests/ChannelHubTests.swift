@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Primitives
 import Testing
 
@@ -37,27 +38,27 @@ import Testing
             1..., [(2, 2), (1, 1), (0, 2), (2, 1)] as [(Int, UInt32)])
         {
             _ = client(of: rig, node: node, count % 2 == 0 ? "PSUBSCRIBE" : "SUBSCRIBE", "a")
-            #expect(rig.run([script], on: writer) == ":\(count)\r\n")
+            expect(rig.run([script], on: writer), equals: ":\(count)\r\n")
             rig.advance(milliseconds: 300)
-            #expect(Set((0..<3).map { rig.stateHash($0, group: 2) }).count == 1)
+            expect(Set((0..<3).map { rig.stateHash($0, group: 2) }).count, equals: 1)
             rig.lead(node, group: group)
             rig.advance(milliseconds: 600)
         }
         rig.crash(1)
         rig.unlink(1)
         rig.advance(milliseconds: 100)
-        #expect(rig.run([script], on: writer) == ":3\r\n")
+        expect(rig.run([script], on: writer), equals: ":3\r\n")
     }
 
     @Test("a confirmation waits for a mirror, but not for long") func silentMirror() throws {
         let rig = try makeRig()
-        #expect(rig.run([script], on: client(of: rig, node: 1, "SELECT", "9")) == ":0\r\n")
+        expect(rig.run([script], on: client(of: rig, node: 1, "SELECT", "9")), equals: ":0\r\n")
         rig.deliversBulk = { _, to in to != 1 }
         let subscriber = rig.connect(2, .plain)
-        #expect(rig.run([["SUBSCRIBE", "a"]], on: subscriber).isEmpty)
+        expect(rig.run([["SUBSCRIBE", "a"]], on: subscriber).isEmpty)
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(subscriber).hasSuffix(":1\r\n"))
-        #expect(rig.run([["SUBSCRIBE", "b"]], on: subscriber).hasSuffix(":2\r\n"))
+        expect(rig.take(subscriber).hasSuffix(":1\r\n"))
+        expect(rig.run([["SUBSCRIBE", "b"]], on: subscriber).hasSuffix(":2\r\n"))
     }
 
     @Test("scripts that don't publish never wait for the hub, and others only once")
@@ -65,11 +66,11 @@ import Testing
         let rig = try makeRig()
         let writer = client(of: rig, node: 1, "SELECT", "9")
         rig.deliversBulk = { _, _ in false }
-        #expect(rig.run([["EVAL", "return 1", "0"]], on: writer) == ":1\r\n")
-        #expect(rig.run([["EVAL", "return 2 -- publish", "0"]], on: writer).isEmpty)
+        expect(rig.run([["EVAL", "return 1", "0"]], on: writer), equals: ":1\r\n")
+        expect(rig.run([["EVAL", "return 2 -- publish", "0"]], on: writer).isEmpty)
         rig.advance(milliseconds: 1100)
-        #expect(rig.take(writer) == ":2\r\n")
-        #expect(rig.run([["EVAL", "return 3 -- publish", "0"]], on: writer) == ":3\r\n")
+        expect(rig.take(writer), equals: ":2\r\n")
+        expect(rig.run([["EVAL", "return 3 -- publish", "0"]], on: writer), equals: ":3\r\n")
     }
 
     @Test("a subscriber stays connected through the upgrade, and misses nothing") func upgrade()
@@ -79,11 +80,12 @@ import Testing
         let (subscriber, writer) = (
             client(of: rig, node: 2, "SUBSCRIBE", "a"), rig.connect(2, .plain)
         )
-        #expect(rig.run([script], on: writer) == ":0\r\n")
+        expect(rig.run([script], on: writer), equals: ":0\r\n")
         rig.link()
         rig.advance(milliseconds: 1000)
-        #expect(rig.run([script], on: writer) == ":1\r\n")
-        #expect(rig.take(subscriber) == String(repeating: resp(["message", "a", "1"]), count: 2))
+        expect(rig.run([script], on: writer), equals: ":1\r\n")
+        expect(
+            rig.take(subscriber), equals: String(repeating: resp(["message", "a", "1"]), count: 2))
     }
 
     @Test(
@@ -119,8 +121,8 @@ import Testing
             reader = ByteReader(snapshot)
             try loaded.update(reading: &reader)
             let found = names.map { loaded.receivers(of: $0.span, .channel, work: &work) }
-            #expect(found == expected && loaded.stateHash == logged.stateHash)
+            expect(found == expected && loaded.stateHash == logged.stateHash)
         }
-        #expect((1..<60).contains(partCount))
+        expect((1..<60).contains(partCount))
     }
 }

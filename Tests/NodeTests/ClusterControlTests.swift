@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -35,79 +36,80 @@ import Topology
     }
 
     @Test("a pause holds writes and expiry on every node until its timeout") func timeout() {
-        #expect(rig.run([["SET", "volatile", "v", "PX", "300"]], on: client) == "+OK\r\n")
-        #expect(pause("1000", "WRITE") == "+OK\r\n")
+        expect(rig.run([["SET", "volatile", "v", "PX", "300"]], on: client), equals: "+OK\r\n")
+        expect(pause("1000", "WRITE"), equals: "+OK\r\n")
         let onLeader = rig.connect(0, loop: 1)
-        #expect(rig.run([["SET", "other", "v"]], on: onLeader) == "")
-        #expect(rig.run([["GET", "k"], noWrites, ["INCR", "k"]], on: client) == "$-1\r\n:7\r\n")
+        expect(rig.run([["SET", "other", "v"]], on: onLeader), equals: "")
+        expect(
+            rig.run([["GET", "k"], noWrites, ["INCR", "k"]], on: client), equals: "$-1\r\n:7\r\n")
         let hash = rig.stateHash(0)
         rig.advance(milliseconds: 900)
-        #expect(rig.take(client) + rig.take(onLeader) == "" && rig.stateHash(0) == hash)
+        expect(rig.take(client) + rig.take(onLeader) == "" && rig.stateHash(0) == hash)
         rig.advance(milliseconds: 150)
-        #expect(rig.take(client) + rig.take(onLeader) == ":1\r\n+OK\r\n")
+        expect(rig.take(client) + rig.take(onLeader), equals: ":1\r\n+OK\r\n")
     }
 
     @Test("the reply waits for writes in flight, and the timeout starts then") func drain() {
         rig.delivers = { _, _, _ in false }
-        #expect(rig.run([["INCR", "k"]], on: client) == "")
-        #expect(pause("100", "WRITE", within: 300) == "")
+        expect(rig.run([["INCR", "k"]], on: client), equals: "")
+        expect(pause("100", "WRITE", within: 300), equals: "")
         rig.delivers = { _, _, _ in true }
         var reply = ""
         for _ in 0..<100 where reply.isEmpty {
             rig.advance(milliseconds: 10)
             reply = rig.take(admin)
         }
-        #expect(reply == "+OK\r\n" && rig.take(client) == ":1\r\n")
-        #expect(rig.run([["INCR", "k"]], on: client) == "")
+        expect(reply == "+OK\r\n" && rig.take(client) == ":1\r\n")
+        expect(rig.run([["INCR", "k"]], on: client), equals: "")
         rig.advance(milliseconds: 150)
-        #expect(rig.take(client) == ":2\r\n")
+        expect(rig.take(client), equals: ":2\r\n")
     }
 
     @Test(
         "a leader holds the write of a node that has missed the pause, beyond the forwarding timeout"
     )
     func missedPause() {
-        #expect(rig.run([["INCR", "k"]], on: client) == ":1\r\n")
+        expect(rig.run([["INCR", "k"]], on: client), equals: ":1\r\n")
         rig.deliversBulk = { _, to in to != 2 }
-        #expect(pause("60000", "WRITE", within: 1100) == "+OK\r\n")
-        #expect(rig.run([["INCR", "k"]], on: client) == "")
+        expect(pause("60000", "WRITE", within: 1100), equals: "+OK\r\n")
+        expect(rig.run([["INCR", "k"]], on: client), equals: "")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 7000)
-        #expect(rig.take(client) == "")
-        #expect(
-            rig.run([["GET", "k"], ["CLIENT", "UNPAUSE"]], on: admin) == "$1\r\n1\r\n+OK\r\n")
-        #expect(rig.take(client) == ":2\r\n")
+        expect(rig.take(client), equals: "")
+        expect(
+            rig.run([["GET", "k"], ["CLIENT", "UNPAUSE"]], on: admin), equals: "$1\r\n1\r\n+OK\r\n")
+        expect(rig.take(client), equals: ":2\r\n")
     }
 
     @Test("a node learns of a pause and of its cancellation once it is reachable again")
     func catchUp() {
         rig.deliversBulk = { _, to in to != 2 }
-        #expect(pause("60000", within: 1100) == "+OK\r\n")
+        expect(pause("60000", within: 1100), equals: "+OK\r\n")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(rig.run([["PING"]], on: client) == "")
+        expect(rig.run([["PING"]], on: client), equals: "")
         rig.deliversBulk = { _, to in to != 2 }
         _ = rig.run([["CLIENT", "UNPAUSE"]], on: admin)
         rig.advance(milliseconds: 1100)
-        #expect(rig.take(admin) == "+OK\r\n" && rig.take(client) == "")
+        expect(rig.take(admin) == "+OK\r\n" && rig.take(client) == "")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(rig.take(client) == "+PONG\r\n")
+        expect(rig.take(client), equals: "+PONG\r\n")
     }
 
     @Test("a pause fails and has no effect if a leader doesn't confirm it") func silentLeader() {
         rig.deliversBulk = { from, to in from != 1 || to != 0 }
-        #expect(pause("60000", within: 6500).hasPrefix("-TRYAGAIN clients were not paused: shard "))
-        #expect(rig.run([["INCR", "k"]], on: client) == ":1\r\n")
+        expect(pause("60000", within: 6500).hasPrefix("-TRYAGAIN clients were not paused: shard "))
+        expect(rig.run([["INCR", "k"]], on: client), equals: ":1\r\n")
     }
 
     @Test("commands that an older release would ignore are refused") func olderRelease() throws {
         let rig = try ClusterRig()
         rig.link(applyLevel: ApplyLevel.clusterWideControls - 1)
         let client = rig.connect(1, .plain)
-        #expect(rig.run([["CLIENT", "PAUSE", "100"]], on: client).contains("cluster port"))
-        #expect(rig.run([["CLIENT", "UNPAUSE"]], on: client) == "+OK\r\n")
-        #expect(
+        expect(rig.run([["CLIENT", "PAUSE", "100"]], on: client).contains("cluster port"))
+        expect(rig.run([["CLIENT", "UNPAUSE"]], on: client), equals: "+OK\r\n")
+        expect(
             rig.run([["CONFIG", "SET", "min-replicas-to-write", "1"]], on: client)
                 .contains("level 15 is needed"))
     }
@@ -116,8 +118,8 @@ import Topology
         let onLeader = rig.connect(0, .plain)
         rig.unlink(2)
         let reply = rig.run([["CLIENT", "KILL", "USER", "default"]], on: admin)
-        #expect(reply.hasPrefix("-ERR matching clients may remain"))
-        #expect(rig.isClosed(onLeader) && !rig.isClosed(client))
+        expect(reply.hasPrefix("-ERR matching clients may remain"))
+        expect(rig.isClosed(onLeader) && !rig.isClosed(client))
     }
 
     @Test("min-replicas-to-write counts the followers that the leader hears") func minReplicas() {
@@ -128,29 +130,29 @@ import Topology
         let done = rig.run(once, on: admin)
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
         rig.advance(milliseconds: 1200)
-        #expect(rig.run([["SETNX", "k", "v"]], on: admin) == "-" + noReplicas)
-        #expect(rig.run([["FLUSHALL"]], on: rig.connect(0)) == "-" + noReplicas)
-        #expect(
+        expect(rig.run([["SETNX", "k", "v"]], on: admin), equals: "-" + noReplicas)
+        expect(rig.run([["FLUSHALL"]], on: rig.connect(0)), equals: "-" + noReplicas)
+        expect(
             rig.run([["MULTI"], ["INCR", "k"], ["EXEC"]], on: admin)
                 .hasSuffix("-EXECABORT Transaction discarded because of: " + noReplicas))
-        #expect(rig.run([["GET", "k"], noWrites], on: admin) == "$1\r\n1\r\n:7\r\n")
-        #expect(done.hasSuffix(":1\r\n") && rig.run(once, on: admin).hasSuffix(":1\r\n"))
+        expect(rig.run([["GET", "k"], noWrites], on: admin), equals: "$1\r\n1\r\n:7\r\n")
+        expect(done.hasSuffix(":1\r\n") && rig.run(once, on: admin).hasSuffix(":1\r\n"))
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 500)
-        #expect(rig.run([["INCR", "k"]], on: admin) == ":2\r\n")
+        expect(rig.run([["INCR", "k"]], on: admin), equals: ":2\r\n")
     }
 
     @Test("values that an older release has ignored stay ignored, also if they are written back")
     func ignoredValues() {
         store("min-replicas-to-write", "99")
         store("maxmemory-clients", "5%", number: 2)
-        #expect(rig.run([["INCR", "k"]], on: client) == ":1\r\n")
-        #expect(
+        expect(rig.run([["INCR", "k"]], on: client), equals: ":1\r\n")
+        expect(
             rig.run([["CONFIG", "GET", "min-slaves-to-write"]], on: client).hasSuffix("\r\n0\r\n"))
-        #expect(
+        expect(
             rig.run([["CONFIG", "SET", "maxmemory-clients", "6%"]], on: client)
                 .contains("use client-output-buffer-limit"))
         // This rig has no control plane, so an accepted change stays unanswered.
-        #expect(rig.run([["CONFIG", "SET", "maxmemory-clients", "5%"]], on: client) == "")
+        expect(rig.run([["CONFIG", "SET", "maxmemory-clients", "5%"]], on: client), equals: "")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -14,9 +15,9 @@ import Topology
         let empty = state
         for command in LoopRig.founding(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
         let areFollowed = [view.follow(state), view.follow(empty)]
-        #expect(areFollowed == [true, false])
-        #expect(view.directory.isFormed && view.id == ClusterID(9))
-        #expect(view.isReplicatedHere(group) && !view.isReplicatedHere(GroupID(8)))
+        expect(areFollowed, equals: [true, false])
+        expect(view.directory.isFormed && view.id == ClusterID(9))
+        expect(view.isReplicatedHere(group) && !view.isReplicatedHere(GroupID(8)))
     }
 
     @Test("the leader of the newest term counts") func leaders() {
@@ -25,10 +26,10 @@ import Topology
             view.learnLeader(NodeID(1), of: group, term: Term(4)),
             view.learnLeader(NodeID(2), of: group, term: Term(3)),
         ]
-        #expect(haveChanged == [true, false])
-        #expect(view.leaders[group]?.leader == NodeID(1))
+        expect(haveChanged, equals: [true, false])
+        expect(view.leaders[group]?.leader, equals: NodeID(1))
         _ = view.learnLeader(nil, of: group, term: Term(5))
-        #expect(view.leaders[group]?.leader == nil && view.leaders[group]?.lastLeader == NodeID(1))
+        expect(view.leaders[group]?.leader == nil && view.leaders[group]?.lastLeader == NodeID(1))
     }
 
     @Test("CLUSTER NODES marks those that don't answer, so that clients don't wait for them")
@@ -39,9 +40,9 @@ import Topology
             rig.run([["CLUSTER", "NODES"]], on: client).split(separator: "\n")
                 .filter { $0.contains("@") }
         }
-        #expect(nodes().allSatisfy { $0.contains(" connected") && !$0.contains("fail") })
+        expect(nodes().allSatisfy { $0.contains(" connected") && !$0.contains("fail") })
         rig.tell(0, .absentNodes([ClusterRig.nodeID(2)]))
-        #expect(nodes().map { $0.contains(" master,fail - 0 0 ") } == [false, false, true])
-        #expect(nodes().map { $0.contains(" disconnected") } == [false, false, true])
+        expect(nodes().map { $0.contains(" master,fail - 0 0 ") }, equals: [false, false, true])
+        expect(nodes().map { $0.contains(" disconnected") }, equals: [false, false, true])
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -34,16 +35,16 @@ import Testing
 
     @Test("a write changes the state that reads see") func readAndWrite() {
         let machine = machine()
-        #expect(run("SET", "key", "value", on: machine) == "+OK\r\n")
-        #expect(run("GET", "key", on: machine) == "$5\r\nvalue\r\n")
+        expect(run("SET", "key", "value", on: machine), equals: "+OK\r\n")
+        expect(run("GET", "key", on: machine), equals: "$5\r\nvalue\r\n")
     }
 
     @Test("an error is the whole reply, and changes nothing") func error() {
         let machine = machine()
         _ = run("SET", "key", "value", on: machine)
-        #expect(run("INCR", "key", on: machine).hasPrefix("-ERR value is not an integer"))
-        #expect(run("HGET", "key", "field", on: machine).hasPrefix("-WRONGTYPE"))
-        #expect(run("GET", "key", on: machine) == "$5\r\nvalue\r\n")
+        expect(run("INCR", "key", on: machine).hasPrefix("-ERR value is not an integer"))
+        expect(run("HGET", "key", "field", on: machine).hasPrefix("-WRONGTYPE"))
+        expect(run("GET", "key", on: machine), equals: "$5\r\nvalue\r\n")
     }
 
     @Test("a write that changes nothing has its reply without an entry") func dryRun() {
@@ -57,8 +58,8 @@ import Testing
                     at: location, index: LogIndex(1), appliedStamp: 1000, present: 1000)
                 let row = executor.table.find(request) ?? -1
                 let isFinal = executor.dryRun(row, request, on: machine, &context, into: &writer)
-                #expect(isFinal == isSet)
-                if isSet { #expect(writer.bytes == [UInt8]("$-1\r\n".utf8)) }
+                expect(isFinal, equals: isSet)
+                if isSet { expect(writer.bytes, equals: [UInt8]("$-1\r\n".utf8)) }
             }
         }
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -29,35 +30,36 @@ import Topology
     {
         let rig = try founded()
         let client = rig.connect()
-        #expect(
+        expect(
             rig.run(
                 [
                     ["CONFIG", "SET", "TIMEOUT", "7", "maxmemory", "1kb"],
                     ["CONFIG", "GET", "timeout"],
-                ], on: client) == "")
-        let change = try #require(rig.changes.last)
-        #expect(
-            change.values == [ParameterValue("maxmemory", "1024"), ParameterValue("timeout", "7")])
+                ], on: client), equals: "")
+        let change = try require(rig.changes.last)
+        expect(
+            change.values,
+            equals: [ParameterValue("maxmemory", "1024"), ParameterValue("timeout", "7")])
         // The home is ahead of this loop: the answer waits for the directory.
         rig.post(
             .parametersChanged(ticket: change.ticket, epoch: rig.directoryEpoch + 1, count: nil),
             to: 0)
-        #expect(rig.takeReceived(client.id) == "")
+        expect(rig.takeReceived(client.id), equals: "")
         carryOut(rig, number: 1)
         rig.advance(milliseconds: 20)
-        #expect(
-            rig.takeReceived(client.id) == "+OK\r\n*2\r\n$7\r\ntimeout\r\n$1\r\n7\r\n")
+        expect(
+            rig.takeReceived(client.id), equals: "+OK\r\n*2\r\n$7\r\ntimeout\r\n$1\r\n7\r\n")
     }
 
     @Test("a change that could not be made says so") func refused() throws {
         let rig = try founded()
         let client = rig.connect()
-        #expect(rig.run([["CONFIG", "SET", "timeout", "7"], ["PING"]], on: client) == "")
-        let ticket = try #require(rig.changes.last).ticket
+        expect(rig.run([["CONFIG", "SET", "timeout", "7"], ["PING"]], on: client), equals: "")
+        let ticket = try require(rig.changes.last).ticket
         rig.post(.parametersRefused(ticket: ticket, "UNCERTAIN who knows"), to: 0)
         rig.advance(milliseconds: 20)
-        #expect(rig.takeReceived(client.id) == "-UNCERTAIN who knows\r\n+PONG\r\n")
-        #expect(rig.counters().unknownOutcomes == 1)
+        expect(rig.takeReceived(client.id), equals: "-UNCERTAIN who knows\r\n+PONG\r\n")
+        expect(rig.counters().unknownOutcomes, equals: 1)
     }
 
     @Test("a client that is gone gets no answer, and nobody else gets it") func gone() throws {
@@ -67,22 +69,23 @@ import Topology
         rig.disconnect(client)
         let other = rig.connect()
         carryOut(rig, number: 1)
-        #expect(rig.takeReceived(other.id) == "")
-        #expect(rig.run([["PING"]], on: other) == "+PONG\r\n")
+        expect(rig.takeReceived(other.id), equals: "")
+        expect(rig.run([["PING"]], on: other), equals: "+PONG\r\n")
     }
 
     @Test("a fixed parameter can only be set to the value that it has") func settled() throws {
         let rig = try founded()
         let client = rig.connect()
-        #expect(rig.run([["CONFIG", "SET", "appendonly", "yes"]], on: client) == "+OK\r\n")
-        #expect(
-            rig.run([["CONFIG", "SET", "appendonly", "no"]], on: client)
-                == "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - it can't be "
+        expect(rig.run([["CONFIG", "SET", "appendonly", "yes"]], on: client), equals: "+OK\r\n")
+        expect(
+            rig.run([["CONFIG", "SET", "appendonly", "no"]], on: client),
+            equals:
+                "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - it can't be "
                 + "changed while the node runs. Every write goes to the write-ahead log (WAL).\r\n")
-        #expect(rig.changes.isEmpty)
-        #expect(
-            rig.run([["CONFIG", "GET", "port"]], on: client)
-                == "*2\r\n$4\r\nport\r\n$4\r\n7000\r\n")
+        expect(rig.changes.isEmpty)
+        expect(
+            rig.run([["CONFIG", "GET", "port"]], on: client),
+            equals: "*2\r\n$4\r\nport\r\n$4\r\n7000\r\n")
     }
 
     @Test("proto-max-bulk-len bounds an argument, and the file's limit is what it was at first")
@@ -90,14 +93,14 @@ import Topology
         let rig = try founded { $0.limits.requests.bulkByteCount = 3 << 20 }
         let client = rig.connect()
         let large = resp(["ECHO", String(repeating: "x", count: 2 << 20)])
-        #expect(rig.send(large, on: client).hasPrefix("$2097152\r\n"))
-        #expect(
+        expect(rig.send(large, on: client).hasPrefix("$2097152\r\n"))
+        expect(
             rig.run([["CONFIG", "GET", "proto-max-bulk-len"]], on: client)
                 .hasSuffix("$7\r\n3145728\r\n"))
         _ = rig.run([["CONFIG", "SET", "proto-max-bulk-len", "1mb"]], on: client)
         carryOut(rig, number: 1)
-        #expect(rig.takeReceived(client.id) == "+OK\r\n")
-        #expect(rig.send(large, on: client) == "-ERR Protocol error: invalid bulk length\r\n")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n")
+        expect(rig.send(large, on: client), equals: "-ERR Protocol error: invalid bulk length\r\n")
     }
 
     @Test("hash-max-listpack-* and their older names bound the hashes in one block")
@@ -110,22 +113,22 @@ import Topology
         func set(_ name: String, _ value: String, number: UInt64) {
             _ = rig.run([["CONFIG", "SET", name, value]], on: client)
             carryOut(rig, number: number)
-            #expect(rig.takeReceived(client.id) == "+OK\r\n")
+            expect(rig.takeReceived(client.id), equals: "+OK\r\n")
         }
         let (compact, spread) = ("$8\r\nlistpack\r\n", "$9\r\nhashtable\r\n")
         _ = rig.run([["HSET", "h", "a", "1", "b", "2", "c", "3"]], on: client)
-        #expect(encoding(of: "h") == compact)
+        expect(encoding(of: "h"), equals: compact)
         set("hash-max-ziplist-entries", "2", number: 1)
-        #expect(encoding(of: "h") == compact)
+        expect(encoding(of: "h"), equals: compact)
         _ = rig.run([["HSET", "h", "a", "4"], ["HSET", "i", "a", "1", "b", "2"]], on: client)
-        #expect(encoding(of: "h") == spread)
-        #expect(encoding(of: "i") == compact)
+        expect(encoding(of: "h"), equals: spread)
+        expect(encoding(of: "i"), equals: compact)
         set("hash-max-listpack-value", "3", number: 2)
         _ = rig.run([["HSET", "i", "a", "1234"]], on: client)
-        #expect(encoding(of: "i") == spread)
-        #expect(
-            rig.run([["HMGET", "i", "a", "b"]], on: client)
-                == "*2\r\n$4\r\n1234\r\n$1\r\n2\r\n")
+        expect(encoding(of: "i"), equals: spread)
+        expect(
+            rig.run([["HMGET", "i", "a", "b"]], on: client),
+            equals: "*2\r\n$4\r\n1234\r\n$1\r\n2\r\n")
     }
 
     @Test("new shards, and those of a node that starts, make hashes by the parameters")
@@ -138,10 +141,10 @@ import Topology
         let encodings = [["OBJECT", "ENCODING", "h"], ["OBJECT", "ENCODING", "i"]]
         let expected = "$8\r\nlistpack\r\n$9\r\nhashtable\r\n"
         let client = rig.connect()
-        #expect(rig.run(hashes + encodings, on: client) == ":2\r\n:3\r\n" + expected)
+        expect(rig.run(hashes + encodings, on: client), equals: ":2\r\n:3\r\n" + expected)
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 3000)
-        #expect(again.run(encodings, on: again.connect()) == expected)
+        expect(again.run(encodings, on: again.connect()), equals: expected)
     }
 
     @Test("timeout closes idle clients, and none that waits") func timeout() throws {
@@ -155,9 +158,9 @@ import Topology
         _ = rig.run([["SET", "{b}", "1"]], on: waiting)
         for _ in 0..<4 {
             rig.advance(milliseconds: 1000)
-            #expect(rig.run([["PING"]], on: busy) == "+PONG\r\n")
+            expect(rig.run([["PING"]], on: busy), equals: "+PONG\r\n")
         }
-        #expect(rig.closed == [idle.id])
+        expect(rig.closed, equals: [idle.id])
     }
 
     @Test("RESETSTAT sets the counts to 0 on every loop", arguments: [1, 2])
@@ -167,10 +170,10 @@ import Topology
         let client = rig.connect()
         let other = rig.connect(loop: loops - 1)
         for _ in 0..<3 { _ = rig.run([["PING"], ["NOSUCH"]], on: other) }
-        #expect(rig.run([["CONFIG", "RESETSTAT"]], on: client) == "+OK\r\n")
+        expect(rig.run([["CONFIG", "RESETSTAT"]], on: client), equals: "+OK\r\n")
         let reply = rig.run([["INFO", "stats"]], on: client)
-        #expect(reply.contains("total_commands_processed:1\r\n"))
-        #expect(reply.contains("total_error_replies:0\r\n"))
-        #expect(reply.contains("total_connections_received:0\r\n"))
+        expect(reply.contains("total_commands_processed:1\r\n"))
+        expect(reply.contains("total_error_replies:0\r\n"))
+        expect(reply.contains("total_connections_received:0\r\n"))
     }
 }

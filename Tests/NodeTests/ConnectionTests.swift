@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Node
 import Primitives
@@ -15,9 +16,9 @@ import Testing
     @Test("the number of arguments is judged before who asks") func arityFirst() throws {
         let rig = try founded { $0.password = [UInt8]("secret".utf8) }
         let client = rig.connect()
-        #expect(
-            rig.run([["GET"], ["GET", "a"], ["NOSUCH"], ["CLIENT", "SETNAME"]], on: client)
-                == "-ERR wrong number of arguments for 'get' command\r\n"
+        expect(
+            rig.run([["GET"], ["GET", "a"], ["NOSUCH"], ["CLIENT", "SETNAME"]], on: client),
+            equals: "-ERR wrong number of arguments for 'get' command\r\n"
                 + "-NOAUTH Authentication required.\r\n"
                 + "-ERR unknown command 'NOSUCH', with args beginning with: \r\n"
                 + "-ERR wrong number of arguments for 'client|setname' command\r\n")
@@ -34,13 +35,13 @@ import Testing
     func browser(listener: ListenerKind, request: String) throws {
         let rig = try founded()
         let owner = rig.connect(listener)
-        #expect(rig.run([["SET", "k", "v"]], on: owner) == "+OK\r\n")
+        expect(rig.run([["SET", "k", "v"]], on: owner), equals: "+OK\r\n")
         let browser = rig.connect(listener)
         let isGet = request.hasPrefix("GET")
         let arityError = "-ERR wrong number of arguments for 'get' command\r\n"
-        #expect(rig.send(request, on: browser) == (isGet ? arityError : ""))
-        #expect(rig.closed == [browser.id])
-        #expect(rig.run([["GET", "k"]], on: owner) == "$1\r\nv\r\n")
+        expect(rig.send(request, on: browser), equals: (isGet ? arityError : ""))
+        expect(rig.closed, equals: [browser.id])
+        expect(rig.run([["GET", "k"]], on: owner), equals: "$1\r\nv\r\n")
     }
 
     @Test("a standalone client is refused commands about the cluster, as by a Redis without one")
@@ -51,9 +52,9 @@ import Testing
             ["HELP"], ["SLOTS"], ["COUNTKEYSINSLOT", "1"], ["GETKEYSINSLOT", "1", "1"],
             ["KEYSLOT", "k"],
         ] {
-            #expect(
-                rig.run([["CLUSTER"] + words], on: client)
-                    == "-ERR This instance has cluster support disabled\r\n")
+            expect(
+                rig.run([["CLUSTER"] + words], on: client),
+                equals: "-ERR This instance has cluster support disabled\r\n")
         }
     }
 
@@ -64,7 +65,7 @@ import Testing
             ("secret", "+OK\r\n"), ("\u{FEFF}secret", "+OK\r\n"), ("\u{FEFF}", "-WRONGPASS"),
             ("ecret", "-WRONGPASS"), ("\u{FEFF}\u{FEFF}secret", "-WRONGPASS"),
         ] {
-            #expect(rig.run([["AUTH", word]], on: rig.connect()).hasPrefix(reply), "\(word)")
+            expect(rig.run([["AUTH", word]], on: rig.connect()).hasPrefix(reply), "\(word)")
         }
     }
 
@@ -72,17 +73,17 @@ import Testing
         let rig = try founded { $0.password = [UInt8]("secret".utf8) }
         let large = resp(["PING", String(repeating: "x", count: 20_000)])
         let first = rig.connect()
-        #expect(
-            rig.send("AUTH secret\r\n" + large, on: first)
-                == "+OK\r\n$20000\r\n\(String(repeating: "x", count: 20_000))\r\n")
+        expect(
+            rig.send("AUTH secret\r\n" + large, on: first),
+            equals: "+OK\r\n$20000\r\n\(String(repeating: "x", count: 20_000))\r\n")
         let stranger = rig.connect()
-        #expect(
-            rig.send(large, on: stranger)
-                == "-ERR Protocol error: unauthenticated bulk length\r\n")
+        expect(
+            rig.send(large, on: stranger),
+            equals: "-ERR Protocol error: unauthenticated bulk length\r\n")
         // Back and forth many times in one read.
         let second = rig.connect()
         let turns = String(repeating: resp(["AUTH", "secret"]) + resp(["RESET"]), count: 20_000)
-        #expect(rig.send(turns, on: second).hasSuffix("+OK\r\n+RESET\r\n"))
+        expect(rig.send(turns, on: second).hasSuffix("+OK\r\n+RESET\r\n"))
     }
 
     @Test(
@@ -103,14 +104,15 @@ import Testing
         ])
     func subcommands(words: [String], reply: String) throws {
         let rig = try founded()
-        #expect(rig.run([words], on: rig.connect()) == reply)
+        expect(rig.run([words], on: rig.connect()), equals: reply)
     }
 
     @Test("keys expire from memory while writes never pause") func expiryUnderLoad() throws {
         let rig = try founded()
         let client = rig.connect()
         for number in 0..<20 {
-            #expect(rig.run([["SET", "{b}\(number)", "v", "PX", "50"]], on: client) == "+OK\r\n")
+            expect(
+                rig.run([["SET", "{b}\(number)", "v", "PX", "50"]], on: client), equals: "+OK\r\n")
         }
         rig.isDiskSlow = true
         _ = rig.run([["SET", "{b}", "0"]], on: client)
@@ -122,7 +124,7 @@ import Testing
         rig.isDiskSlow = false
         rig.finishDisk()
         _ = rig.takeReceived(client.id)
-        #expect(rig.run([["DBSIZE"]], on: client) == ":1\r\n")
+        expect(rig.run([["DBSIZE"]], on: client), equals: ":1\r\n")
     }
 
     @Test("replies that are ready before their turn are held in bounds") func readyReplies() throws
@@ -131,18 +133,19 @@ import Testing
         let client = rig.connect()
         let value = String(repeating: "v", count: 1000)
         // Of two shards.
-        #expect(
-            rig.run([["SET", "{b}", value], ["SET", "{a}", "1"]], on: client) == "+OK\r\n+OK\r\n")
+        expect(
+            rig.run([["SET", "{b}", value], ["SET", "{a}", "1"]], on: client),
+            equals: "+OK\r\n+OK\r\n")
         rig.isDiskSlow = true
         let before = rig.counters().leaseReads
         _ = rig.run([["SET", "{a}", "2"]] + (0..<1000).map { _ in ["GET", "{b}"] }, on: client)
-        #expect(60...70 ~= rig.counters().leaseReads - before)
+        expect(60...70 ~= rig.counters().leaseReads - before)
         rig.isDiskSlow = false
         rig.finishDisk()
         rig.advance(milliseconds: 50)
         let reply = "$1000\r\n\(value)\r\n"
-        #expect(
-            rig.takeReceived(client.id) == "+OK\r\n" + String(repeating: reply, count: 1000))
+        expect(
+            rig.takeReceived(client.id), equals: "+OK\r\n" + String(repeating: reply, count: 1000))
     }
 
     @Test("reads behind a slow disk are held in bounds") func boundReadsAreBounded() throws {
@@ -151,13 +154,13 @@ import Testing
         let client = rig.connect()
         _ = rig.run([["SET", "{b}", "1"]], on: client)
         _ = rig.run((0..<10_000).map { _ in ["GET", "{b}"] }, on: client)
-        #expect(rig.counters().boundReads < 5000)
+        expect(rig.counters().boundReads, below: 5000)
         rig.isDiskSlow = false
         rig.finishDisk()
         rig.advance(milliseconds: 50)
-        #expect(
-            rig.takeReceived(client.id)
-                == "+OK\r\n" + String(repeating: "$1\r\n1\r\n", count: 10_000))
+        expect(
+            rig.takeReceived(client.id),
+            equals: "+OK\r\n" + String(repeating: "$1\r\n1\r\n", count: 10_000))
     }
 
     @Test("what a read behind a slow write tells of remaining time counts from when it is told")
@@ -173,7 +176,7 @@ import Testing
         rig.advance(milliseconds: 50)
         let reply = rig.takeReceived(client.id)
         let remaining = reply.split(separator: ":").last.flatMap { Int($0.filter(\.isNumber)) }
-        #expect(remaining.map { 1800...1910 ~= $0 } == true, "\(reply)")
+        expect(remaining.map { 1800...1910 ~= $0 }, equals: true, "\(reply)")
     }
 
     @Test("a connection has no more pending replies than it may", arguments: [1, 2])
@@ -187,13 +190,13 @@ import Testing
         let commands = (0..<1000).flatMap { [["SET", "k\($0)", "v"], ["GET", "k\($0)"]] }
         rig.isDiskSlow = true
         _ = rig.run(commands, on: client)
-        #expect(rig.counters().commands <= 120)
+        expect(rig.counters().commands, atMost: 120)
         rig.isDiskSlow = false
         rig.finishDisk()
         rig.advance(milliseconds: 1000)
-        #expect(
-            rig.takeReceived(client.id)
-                == String(repeating: "+OK\r\n$1\r\nv\r\n", count: 1000))
+        expect(
+            rig.takeReceived(client.id),
+            equals: String(repeating: "+OK\r\n$1\r\nv\r\n", count: 1000))
     }
 
     @Test(
@@ -206,19 +209,19 @@ import Testing
         rig.found()
         rig.isDiskSlow = true
         let client = rig.connect()
-        #expect(rig.run([["SET", "a", "1"]], on: client) == "")
-        #expect(rig.run([["SET", "b", "1"]], on: client) == "")
+        expect(rig.run([["SET", "a", "1"]], on: client), equals: "")
+        expect(rig.run([["SET", "b", "1"]], on: client), equals: "")
         rig.stop()
         rig.advance(milliseconds: 20)
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(client.id) == "+OK\r\n+OK\r\n")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n+OK\r\n")
         rig.advance(milliseconds: 100)
         let recovery = try Journal.recover(
             from: rig.folders[0],
             settings: JournalSettings(segmentByteCount: 1 << 16, durability: durability),
             bootID: 2, seed: 9, now: rig.now)
-        #expect(recovery.wasCleanStop)
+        expect(recovery.wasCleanStop)
     }
 
     @Test("waiting for something else does not count as waiting for a leader")
@@ -228,14 +231,14 @@ import Testing
         let client = rig.connect(0)
         // The write stays open for longer than a request may wait for a leader.
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
-        #expect(rig.send("SET {b} 1\r\nDBSIZE\r\nGET {b}\r\n", on: client) == "")
+        expect(rig.send("SET {b} 1\r\nDBSIZE\r\nGET {b}\r\n", on: client), equals: "")
         rig.advance(milliseconds: 2100)
         let early = rig.take(client)
-        #expect(early.hasPrefix("-UNCERTAIN "))
-        #expect(!early.contains("CLUSTERDOWN"), "\(early)")
+        expect(early.hasPrefix("-UNCERTAIN "))
+        expect(!early.contains("CLUSTERDOWN"), "\(early)")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 500)
         // The other node leads all shards by now.
-        #expect(rig.take(client).hasPrefix(":0\r\n-MOVED "))
+        expect(rig.take(client).hasPrefix(":0\r\n-MOVED "))
     }
 }

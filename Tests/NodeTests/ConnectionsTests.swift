@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -11,9 +12,9 @@ import Testing
         let first = services.connections.reserveReply(for: Requester(client))
         let second = services.connections.reserveReply(for: Requester(client))
         services.answer(second, "second")
-        #expect(services.takeOutput(of: client) == "")
+        expect(services.takeOutput(of: client), equals: "")
         services.answer(first, "first")
-        #expect(services.takeOutput(of: client) == "+first\r\n+second\r\n")
+        expect(services.takeOutput(of: client), equals: "+first\r\n+second\r\n")
     }
 
     @Test("a reply that is taken back leaves nothing behind") func cancelled() {
@@ -23,7 +24,7 @@ import Testing
         services.connections.writer.simple("half")
         services.connections.cancelReply(reply)
         _ = services.refuse(Requester(client), .clusterDown)
-        #expect(services.takeOutput(of: client) == "-CLUSTERDOWN The cluster is down\r\n")
+        expect(services.takeOutput(of: client), equals: "-CLUSTERDOWN The cluster is down\r\n")
     }
 
     @Test("a reply to a connection that is gone goes nowhere") func gone() {
@@ -32,9 +33,9 @@ import Testing
         let ticket = services.connections.reserveReply(for: Requester(client))
         services.connections.remove(client)
         let next = services.connect()
-        #expect(next == client)
+        expect(next, equals: client)
         services.answer(ticket, "late")
-        #expect(services.takeOutput(of: next) == "")
+        expect(services.takeOutput(of: next), equals: "")
     }
 
     @Test("a session that waits for replies is looked at when they have come, and not before")
@@ -43,9 +44,9 @@ import Testing
         let client = services.connect()
         let ticket = services.connections.reserveReply(for: Requester(client))
         services.connections.suspend(client, until: .replies, now: ComponentRig.now)
-        #expect(services.connections.takeSuspended().isEmpty)
+        expect(services.connections.takeSuspended().isEmpty)
         services.answer(ticket, "done")
-        #expect(services.connections.takeSuspended() == [client])
+        expect(services.connections.takeSuspended(), equals: [client])
     }
 
     @Test("a session that waits for a leader is looked at each time") func polling() {
@@ -54,11 +55,11 @@ import Testing
         services.connections.suspend(client, until: .leader(GroupID(1)), now: ComponentRig.now)
         for _ in 0..<3 {
             let suspended = services.connections.takeSuspended()
-            #expect(suspended == [client])
+            expect(suspended, equals: [client])
             services.connections.keepSuspended(suspended)
         }
         let isAwaited = [GroupID(1), GroupID(2)].map { services.connections.isAwaited($0) }
-        #expect(isAwaited == [true, false])
+        expect(isAwaited, equals: [true, false])
     }
 
     @Test("a connection is closed once what it asked for is answered") func closing() {
@@ -66,10 +67,10 @@ import Testing
         let client = services.connect()
         let ticket = services.connections.reserveReply(for: Requester(client))
         services.connections.close(client, into: &services.outbox)
-        #expect(services.takeEffects().isEmpty)
+        expect(services.takeEffects().isEmpty)
         services.answer(ticket, "done")
         guard case .closeClient? = services.takeEffects().first else {
-            return #expect(Bool(false), "not closed")
+            return expect(Bool(false), "not closed")
         }
     }
 }

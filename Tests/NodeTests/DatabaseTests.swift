@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -37,9 +38,9 @@ import Testing
     @Test("every database has a slot of its own, as far from the next as can be")
     func slots() {
         let slots = (0..<DatabaseID.wholeCount).map { DatabaseID.whole($0).slot?.rawValue ?? 0 }
-        #expect(slots == (0..<16).map { UInt16($0 * 1024) })
-        #expect(DatabaseID.sharded.slot == nil)
-        #expect(DatabaseID(rawValue: 17) == nil)
+        expect(slots, equals: (0..<16).map { UInt16($0 * 1024) })
+        expectNil(DatabaseID.sharded.slot)
+        expectNil(DatabaseID(rawValue: 17))
     }
 
     @Test("a snapshot holds all databases as they were when it began, whatever changes meanwhile")
@@ -60,17 +61,17 @@ import Testing
             for block in machine.takeSnapshotBlocks() { bytes += writer.block(block) }
         }
         bytes += writer.end()
-        #expect(machine.stateHash() != expected)
+        expect(machine.stateHash(), differsFrom: expected)
 
         let restored = Self.machine()
         // A database that the snapshot doesn't hold is emptied.
         Self.set("old", "old", in: &restored.numberedDatabases[1].keyspace)
         let reader = SnapshotFileReader(kind: .shard, index: LogIndex(5), hashSecret: 7)
         try reader.read(bytes[...])
-        #expect(reader.isComplete)
+        expect(reader.isComplete)
         restored.install(reader)
-        #expect(restored.stateHash() == expected)
-        #expect(restored.numberedDatabases[3].keyspace.keyCount == 300)
+        expect(restored.stateHash(), equals: expected)
+        expect(restored.numberedDatabases[3].keyspace.keyCount, equals: 300)
     }
 
     @Test("the digest of the walk tells states apart by database")
@@ -83,15 +84,15 @@ import Testing
             return digest.value
         }
         let one = try digest(Self.filled())
-        #expect(try digest(Self.filled()) == one)
+        try expect(digest(Self.filled()), equals: one)
         let other = Self.filled()
         Self.set("k1", "other", in: &other.numberedDatabases[3].keyspace)
-        #expect(try digest(other) != one)
+        try expect(digest(other), differsFrom: one)
         let moved = Self.filled()
         _ = moved.flush(.whole(9), ExecutionContext(now: 0))
         let large = String(repeating: "x", count: 100_000)
         Self.set("large", large, in: &moved.numberedDatabases[8].keyspace)
-        #expect(try digest(moved) != one)
+        try expect(digest(moved), differsFrom: one)
     }
 
     @Test("keys of all databases end when their time has come")
@@ -100,12 +101,12 @@ import Testing
         Self.set("a", "1", in: &machine.keyspace, deadline: 50)
         Self.set("b", "1", in: &machine.numberedDatabases[15].keyspace, deadline: 20)
         Self.set("c", "1", in: &machine.numberedDatabases[15].keyspace, deadline: 90)
-        #expect(machine.earliestDeadlineBound == 20)
+        expect(machine.earliestDeadlineBound, equals: 20)
         machine.expireStep(now: 60, index: LogIndex(1), limit: 1)
-        #expect(machine.keyCount == 2)
+        expect(machine.keyCount, equals: 2)
         machine.expireStep(now: 60, index: LogIndex(1), limit: 1)
-        #expect(machine.keyCount == 1)
-        #expect(machine.earliestDeadlineBound == 90)
+        expect(machine.keyCount, equals: 1)
+        expect(machine.earliestDeadlineBound, equals: 90)
     }
 
     @Test("limits of compact hashes hold in every database, for new ones and for snapshots")
@@ -129,7 +130,7 @@ import Testing
             machine.makeReady(hashSecret: 7, slots: ServedSlots())
             setFields(&machine.keyspace)
             setFields(&machine.numberedDatabases[5].keyspace)
-            #expect(areCompact(machine) == [limit == 3, limit == 3])
+            expect(areCompact(machine), equals: [limit == 3, limit == 3])
 
             var writer = SnapshotFileWriter()
             var bytes = writer.header(index: LogIndex(5))
@@ -143,8 +144,8 @@ import Testing
                 kind: .shard, index: LogIndex(5), hashSecret: 7, compactLimits: other.compactLimits)
             try reader.read(bytes[...])
             other.install(reader)
-            #expect(areCompact(other) == [limit == 2, limit == 2])
-            #expect(other.stateHash() == machine.stateHash())
+            expect(areCompact(other), equals: [limit == 2, limit == 2])
+            expect(other.stateHash(), equals: machine.stateHash())
         }
     }
 }

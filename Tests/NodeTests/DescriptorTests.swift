@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -29,19 +30,20 @@ import Topology
     @Test("one client more than there may be is refused, and counted until RESETSTAT")
     func limit() throws {
         let rig = try founded { $0.limits.clientCount = 3 }
-        #expect(
-            (0...4).map { rig.refusal(besides: $0) } == [nil, nil, nil] + [
+        expect(
+            (0...4).map { rig.refusal(besides: $0) },
+            equals: [nil, nil, nil] + [
                 Self.refusal, Self.refusal,
             ])
         let client = rig.connect()
         let info = rig.run([["INFO"]], on: client)
-        #expect(
+        expect(
             info.contains("\r\nmaxclients:3\r\n") && info.contains("\r\nrejected_connections:2\r\n")
         )
-        #expect(rig.metrics().contains("\nmartlet_connections_rejected_total 2\n"))
-        #expect(rig.metrics().contains("\nmartlet_max_clients 3\n"))
-        #expect(rig.run([["CONFIG", "RESETSTAT"]], on: client) == "+OK\r\n")
-        #expect(
+        expect(rig.metrics().contains("\nmartlet_connections_rejected_total 2\n"))
+        expect(rig.metrics().contains("\nmartlet_max_clients 3\n"))
+        expect(rig.run([["CONFIG", "RESETSTAT"]], on: client), equals: "+OK\r\n")
+        expect(
             rig.run([["INFO", "stats"]], on: client).contains("\r\nrejected_connections:0\r\n"))
     }
 
@@ -49,11 +51,11 @@ import Topology
     func parameter() throws {
         let rig = try founded { $0.limits.clientCount = 3 }
         set(rig, "maxclients", "2")
-        #expect(rig.refusal(besides: 1) == nil)
-        #expect(rig.refusal(besides: 2) == Self.refusal)
-        #expect(
-            rig.run([["CONFIG", "GET", "maxclients"]], on: rig.connect())
-                == "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
+        expectNil(rig.refusal(besides: 1))
+        expect(rig.refusal(besides: 2), equals: Self.refusal)
+        expect(
+            rig.run([["CONFIG", "GET", "maxclients"]], on: rig.connect()),
+            equals: "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
     }
 
     @Test("where there are too few descriptors there are fewer clients, and the log says so once")
@@ -61,28 +63,29 @@ import Topology
         let kept = DescriptorPlan(count: 0, loopCount: 1, nodeCount: 1).reservedCount
         let rig = try founded { $0.descriptorCount = kept + 50 }
         rig.advance(milliseconds: 3000)
-        #expect(rig.refusal(besides: 49) == nil)
-        #expect(rig.refusal(besides: 50) == Self.refusal)
+        expectNil(rig.refusal(besides: 49))
+        expect(rig.refusal(besides: 50), equals: Self.refusal)
         let lines = rig.log.filter { $0.contains("file descriptor limit") }
-        #expect(lines.count == 1)
-        let line = try #require(lines.first)
+        expect(lines.count, equals: 1)
+        let line = try require(lines.first)
         for part in [
             "limit is \(kept + 50) ", "reserves \(kept):", "only 50 clients", "\(kept + 10_000) (",
         ] {
-            #expect(line.contains(part), "\(line)")
+            expect(line.contains(part), "\(line)")
         }
         let client = rig.connect()
-        #expect(rig.run([["CONFIG", "GET", "maxclients"]], on: client).hasSuffix("\r\n50\r\n"))
-        #expect(
-            rig.run([["CONFIG", "SET", "maxclients", "51"]], on: client)
-                == "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating "
+        expect(rig.run([["CONFIG", "GET", "maxclients"]], on: client).hasSuffix("\r\n50\r\n"))
+        expect(
+            rig.run([["CONFIG", "SET", "maxclients", "51"]], on: client),
+            equals:
+                "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating "
                 + "system is not able to handle the specified number of clients, try with 50\r\n")
-        #expect(rig.changes.isEmpty)
+        expect(rig.changes.isEmpty)
     }
 
     @Test("with enough of them nothing is said") func enough() throws {
         let rig = try founded { $0.descriptorCount = 20_000 }
-        #expect(!rig.log.contains { $0.contains("descriptor") })
+        expect(!rig.log.contains { $0.contains("descriptor") })
     }
 
     @Test("more loops and nodes keep more of them, and somebody can always connect")
@@ -92,12 +95,12 @@ import Topology
             let kept = sizes.map {
                 DescriptorPlan(count: 0, loopCount: loops, nodeCount: $0).reservedCount
             }
-            #expect(kept == kept.sorted() && Set(kept).count == kept.count)
+            expect(kept == kept.sorted() && Set(kept).count == kept.count)
             let plan = DescriptorPlan(count: 10, loopCount: loops, nodeCount: 3)
-            #expect(plan.clientCount(of: 100) == 1)
+            expect(plan.clientCount(of: 100), equals: 1)
             // Every loop of every node may come at once, and strangers beside them.
-            #expect(plan.unprovenCountOfLoop * loops > 2 * loops * 2)
-            #expect(plan.unprovenCount > plan.unprovenCountOfLoop * loops)
+            expect(plan.unprovenCountOfLoop * loops, above: 2 * loops * 2)
+            expect(plan.unprovenCount, above: plan.unprovenCountOfLoop * loops)
         }
     }
 
@@ -114,13 +117,13 @@ import Topology
         for number in 0..<60 where reply == "+OK\r\n" {
             reply = rig.run([["SET", "{b}\(number)", value]], on: client)
         }
-        #expect(reply.hasPrefix("-MISCONF Errors writing to the journal: Too many open files"))
-        #expect(rig.counters().fullDisks == 0)
-        #expect(!rig.log.contains { $0.contains("the disk is full") })
-        #expect(rig.log.count { $0.contains("the WAL is waiting for a file descriptor") } == 1)
+        expect(reply.hasPrefix("-MISCONF Errors writing to the journal: Too many open files"))
+        expect(rig.counters().fullDisks, equals: 0)
+        expect(!rig.log.contains { $0.contains("the disk is full") })
+        expect(rig.log.count { $0.contains("the WAL is waiting for a file descriptor") }, equals: 1)
         rig.isDiskFull = false
         rig.advance(milliseconds: 300)
-        #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
     }
 
     @Test("a write that waits for one is no sign of a hung disk") func write() throws {
@@ -128,12 +131,12 @@ import Topology
         rig.isDiskSlow = true
         rig.noteDescriptors(areUsedUp: true)
         let client = rig.connect()
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "")
         rig.advance(milliseconds: 1000)
-        #expect(rig.counters().hungDisks == 0)
-        #expect(!rig.log.contains { $0.contains("the disk is stalled") })
+        expect(rig.counters().hungDisks, equals: 0)
+        expect(!rig.log.contains { $0.contains("the disk is stalled") })
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(client.id) == "+OK\r\n")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n")
     }
 }

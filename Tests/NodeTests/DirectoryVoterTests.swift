@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -24,8 +25,8 @@ import Testing
 
     /// The founders, the one with the shard last.
     private static func founders(_ world: HomeWorld, _ count: Int) throws -> [Int] {
-        let shard = try #require(world.machines[0].directory.shards.values.first)
-        let holder = try #require(
+        let shard = try require(world.machines[0].directory.shards.values.first)
+        let holder = try require(
             (0..<count).first { world.node($0).flatMap { shard.replica(on: $0) } != nil })
         return (0..<count).filter { $0 != holder } + [holder]
     }
@@ -34,54 +35,55 @@ import Testing
     func forgetting(seed: UInt64) throws {
         let world = try Self.founded(by: 3, extraCount: 1, seed: seed)
         let leaving = try Self.founders(world, 3)[0]
-        let (old, new) = (try #require(world.node(leaving)), try #require(world.node(3)))
+        let (old, new) = (try require(world.node(leaving)), try require(world.node(3)))
         if seed % 2 == 0 {
             world.kill(leaving)
             // It may have led the directory.
             world.run(milliseconds: 3000)
         }
-        #expect(world.request(.forget(old), of: 3) == nil)
+        expectNil(world.request(.forget(old), of: 3))
         world.run(milliseconds: 10_000)
-        #expect(world.machines[3].directory.removedNodes == [old])
-        #expect(Self.voters(world).count == 3 && Self.voters(world).contains(new))
+        expect(world.machines[3].directory.removedNodes, equals: [old])
+        expect(Self.voters(world).count == 3 && Self.voters(world).contains(new))
     }
 
     @Test("one of three stays when nobody could take its vote, and the operator is told")
     func refusal() throws {
         let world = try Self.founded(by: 3, seed: 1)
         let order = try Self.founders(world, 3)
-        let nodes = try order.map { try #require(world.node($0)) }
+        let nodes = try order.map { try require(world.node($0)) }
         let reason = "no node can take over its vote: with 2 voters left"
-        #expect(world.request(.forget(nodes[0]), of: order[2])?.contains(reason) == true)
+        expect(world.request(.forget(nodes[0]), of: order[2])?.contains(reason), equals: true)
         // The other one votes already.
-        #expect(
-            world.request(.replace(nodes[2], by: nodes[0]), of: order[2])?.contains(reason) == true)
+        expect(
+            world.request(.replace(nodes[2], by: nodes[0]), of: order[2])?.contains(reason),
+            equals: true)
         world.run(milliseconds: 5000)
-        #expect(Self.voters(world).count == 3)
+        expect(Self.voters(world).count, equals: 3)
     }
 
     @Test("one that another founder replaces leaves its vote to a third node")
     func replacing() throws {
         let world = try Self.founded(by: 3, extraCount: 1, seed: 2)
         let order = try Self.founders(world, 3)
-        let (old, new) = (try #require(world.node(order[2])), try #require(world.node(order[0])))
-        #expect(world.request(.replace(old, by: new), of: 3) == nil)
+        let (old, new) = (try require(world.node(order[2])), try require(world.node(order[0])))
+        expectNil(world.request(.replace(old, by: new), of: 3))
         world.run(milliseconds: 15_000)
-        #expect(world.machines[3].directory.removedNodes == [old])
-        #expect(Self.voters(world).count == 3 && !Self.voters(world).contains(old))
+        expect(world.machines[3].directory.removedNodes, equals: [old])
+        expect(Self.voters(world).count == 3 && !Self.voters(world).contains(old))
     }
 
     @Test("a vote that nobody could take goes to the next node that joins")
     func joining() throws {
         let world = try Self.founded(by: 4, seed: 3)
         let leaving = try Self.founders(world, 4)[0]
-        let old = try #require(world.node(leaving))
-        #expect(world.request(.forget(old), of: (leaving + 1) % 4) == nil)
+        let old = try require(world.node(leaving))
+        expectNil(world.request(.forget(old), of: (leaving + 1) % 4))
         world.run(milliseconds: 8000)
-        #expect(Self.voters(world).count == 3)
+        expect(Self.voters(world).count, equals: 3)
         world.adjust(leaving) { $0.file = nil }
         try world.start(leaving)
         world.run(milliseconds: 8000)
-        #expect(Self.voters(world).count == 4)
+        expect(Self.voters(world).count, equals: 4)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -42,18 +43,18 @@ import Testing
             }
         }
         rig.advance(milliseconds: 500)
-        #expect(Self.ask(rig, "INCRBY", "n", "0") == ":\(2 * clients.count)\r\n")
-        #expect(clients.allSatisfy { rig.isClosed($0) })
+        expect(Self.ask(rig, "INCRBY", "n", "0"), equals: ":\(2 * clients.count)\r\n")
+        expect(clients.allSatisfy { rig.isClosed($0) })
     }
 
     @Test("run although nobody reads their large replies") func output() throws {
         let rig = try Self.cluster()
-        #expect(Self.ask(rig, "SETRANGE", "large", "999999", "x") == ":1000000\r\n")
+        expect(Self.ask(rig, "SETRANGE", "large", "999999", "x"), equals: ":1000000\r\n")
         let client = rig.connect(0, .plain)
         rig.receive(Array(repeating: ["GET", "large"], count: 20) + [Self.count], on: client)
         rig.end(client, isReset: true)
         rig.advance(milliseconds: 500)
-        #expect(Self.ask(rig, "GET", "n") == "$1\r\n1\r\n" && rig.take(client).isEmpty)
+        expect(Self.ask(rig, "GET", "n") == "$1\r\n1\r\n" && rig.take(client).isEmpty)
     }
 
     @Test("end at a blocking request, which takes nothing", arguments: [0, 1])
@@ -63,9 +64,9 @@ import Testing
         rig.receive(
             [Self.count, Self.publish, Self.count, ["BLPOP", "q", "0"], Self.count], on: client)
         rig.end(client, isReset: true)
-        #expect(Self.ask(rig, "RPUSH", "q", "job") == ":1\r\n")
-        #expect(Self.ask(rig, "LLEN", "q") == ":1\r\n" && rig.isClosed(client))
-        #expect(Self.ask(rig, "GET", "n") == "$1\r\n2\r\n")
+        expect(Self.ask(rig, "RPUSH", "q", "job"), equals: ":1\r\n")
+        expect(Self.ask(rig, "LLEN", "q") == ":1\r\n" && rig.isClosed(client))
+        expect(Self.ask(rig, "GET", "n"), equals: "$1\r\n2\r\n")
     }
 
     @Test("stop when the client is killed") func killed() throws {
@@ -75,24 +76,25 @@ import Testing
         rig.setDisk(of: 0, isHung: true)
         rig.receive([Self.count, Self.publish, Self.count], on: client)
         rig.end(client, isReset: true)
-        #expect(rig.run([["CLIENT", "KILL", "ID", id]], on: rig.connect(0, .plain)) == ":1\r\n")
+        expect(
+            rig.run([["CLIENT", "KILL", "ID", id]], on: rig.connect(0, .plain)), equals: ":1\r\n")
         rig.setDisk(of: 0)
         rig.advance(milliseconds: 100)
-        #expect(Self.ask(rig, "GET", "n") == "$1\r\n1\r\n")
+        expect(Self.ask(rig, "GET", "n"), equals: "$1\r\n1\r\n")
     }
 
     @Test("are dropped after a minute") func limit() throws {
         let rig = try ClusterRig(count: 1)
         rig.link()
-        #expect(Self.ask(rig, "CLIENT", "PAUSE", "61000", "WRITE") == "+OK\r\n")
+        expect(Self.ask(rig, "CLIENT", "PAUSE", "61000", "WRITE"), equals: "+OK\r\n")
         let client = rig.connect(0, .plain)
-        #expect(rig.run([Self.count], on: client) == "")
+        expect(rig.run([Self.count], on: client), equals: "")
         rig.end(client, isReset: true)
         rig.skip(milliseconds: 59_000)
-        #expect(!rig.isClosed(client))
+        expect(!rig.isClosed(client))
         rig.skip(milliseconds: 1500)
         rig.skip(milliseconds: 1500)
-        #expect(rig.isClosed(client) && Self.ask(rig, "GET", "n") == "$-1\r\n")
-        #expect(rig.log(0).contains { $0.hasSuffix("its remaining requests are dropped") })
+        expect(rig.isClosed(client) && Self.ask(rig, "GET", "n") == "$-1\r\n")
+        expect(rig.log(0).contains { $0.hasSuffix("its remaining requests are dropped") })
     }
 }

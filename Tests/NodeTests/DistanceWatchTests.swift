@@ -1,3 +1,4 @@
+import Expectations
 import NodeProtocol
 import Primitives
 import Testing
@@ -27,25 +28,25 @@ import Topology
     @Test("bursts of load change nothing") func bursts() {
         var rig = Rig()
         for _ in 0..<3 {
-            #expect(rig.measure(0, 1, seconds: 1) == nil)
-            #expect(rig.measure(30, 35, seconds: 50) == nil)
-            #expect(rig.measure(30, 90, seconds: 490) == nil)
-            #expect(rig.measure(30, 35, seconds: 50) == nil)
+            expectNil(rig.measure(0, 1, seconds: 1))
+            expectNil(rig.measure(30, 35, seconds: 50))
+            expectNil(rig.measure(30, 90, seconds: 490))
+            expectNil(rig.measure(30, 35, seconds: 50))
         }
     }
 
     @Test("a longer round trip counts once it has lasted", arguments: [(75, 60), (150, 600)])
     func rise(upperQuartile: Int, seconds: Int) {
         var rig = Rig()
-        #expect(rig.measure(0, 1, seconds: 1) == nil)
-        #expect(rig.measure(70, upperQuartile, seconds: seconds) == nil)
-        #expect(rig.measure(70, upperQuartile, seconds: 1) == 70)
+        expectNil(rig.measure(0, 1, seconds: 1))
+        expectNil(rig.measure(70, upperQuartile, seconds: seconds))
+        expect(rig.measure(70, upperQuartile, seconds: 1), equals: 70)
     }
 
     @Test("the first round trip and a shorter one count at once") func fall() {
         var rig = Rig()
-        #expect(rig.measure(70, 150, seconds: 1) == 70)
-        #expect(rig.measure(66, 70, seconds: 1) == 70)
-        #expect(rig.measure(1, 90, seconds: 1) == 1)
+        expect(rig.measure(70, 150, seconds: 1), equals: 70)
+        expect(rig.measure(66, 70, seconds: 1), equals: 70)
+        expect(rig.measure(1, 90, seconds: 1), equals: 1)
     }
 }

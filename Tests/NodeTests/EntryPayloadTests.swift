@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -14,8 +15,8 @@ import Testing
         let byteCount = bytes.count
         var arena = ByteArena()
         let payload = EntryPayload.end(&bytes, commandCount: 1, into: &arena).array
-        #expect(try EntryPayload.header(of: payload.span).commandCount == 1)
-        #expect(payload.count == byteCount)
-        #expect(payload.capacity < payload.count + 32)
+        try expect(EntryPayload.header(of: payload.span).commandCount, equals: 1)
+        expect(payload.count, equals: byteCount)
+        expect(payload.capacity, below: payload.count + 32)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -55,7 +56,7 @@ private final class Cache {
                 ["SET", "\(prefix)\($0)", Self.value] + options($0)
             }
             let replies = run(commands, lineCount: 5).split(separator: "\r\n")
-            #expect(
+            expect(
                 replies.count == 5 && replies.allSatisfy { $0 == "+OK" || $0.hasPrefix("-OOM") })
             return sum + replies.count { $0 != "+OK" }
         }
@@ -81,7 +82,7 @@ private final class Cache {
         rig.advance(milliseconds: 200)
         for group: UInt32 in [1, 2] {
             let hashes = (0..<3).map { rig.stateHash($0, group: group) }
-            #expect(hashes.allSatisfy { $0 != nil && $0 == hashes[0] })
+            expect(hashes.allSatisfy { $0 != nil && $0 == hashes[0] })
         }
     }
 }
@@ -101,13 +102,13 @@ private final class Cache {
             ["PING"], ["EXEC"],
         ]
         let replies = cache.run(promises)
-        #expect(!replies.contains("-ERR"), "\(replies)")
+        expect(!replies.contains("-ERR"), "\(replies)")
         let kept = ["EXISTS", "{b}lock", "{b}stream", "{b}rate", "{b}once"]
-        #expect(cache.run([kept]) == ":4\r\n")
+        expect(cache.run([kept]), equals: ":4\r\n")
         let leased = cache.run("CACHE.FETCH", "{b}lease", "60000").prefix(14)
-        #expect(cache.write("k", 0..<1200) { _ in ["EX", "90000"] } == 0)
-        #expect((Cache.limit * 8 / 10...Cache.limit).contains(cache.used(on: 1)))
-        #expect(cache.rig.counters(0).evictedKeys == 1200 - cache.count("k", 0..<1200))
+        expect(cache.write("k", 0..<1200) { _ in ["EX", "90000"] }, equals: 0)
+        expect((Cache.limit * 8 / 10...Cache.limit).contains(cache.used(on: 1)))
+        expect(cache.rig.counters(0).evictedKeys, equals: 1200 - cache.count("k", 0..<1200))
         cache.expectEqualStates()
 
         let change = ParameterChange(
@@ -115,10 +116,10 @@ private final class Cache {
             values: [ParameterValue("maxmemory", "1")])
         cache.rig.propose(.setParameters(change))
         cache.rig.advance(milliseconds: 2000)
-        #expect(cache.count("k", 0..<1200) == 0)
-        #expect(cache.run([kept]) == ":4\r\n")
-        #expect(cache.run("CACHE.FETCH", "{b}lease", "60000").prefix(14) == leased)
-        #expect(cache.run("SET", "k", "v") == Cache.refusal)
+        expect(cache.count("k", 0..<1200), equals: 0)
+        expect(cache.run([kept]), equals: ":4\r\n")
+        expect(cache.run("CACHE.FETCH", "{b}lease", "60000").prefix(14), equals: leased)
+        expect(cache.run("SET", "k", "v"), equals: Cache.refusal)
         cache.expectEqualStates()
     }
 
@@ -134,14 +135,15 @@ private final class Cache {
             if case .append = message.body { to != 2 } else { true }
         }
         let refused = cache.write("{b}k", 0..<700)
-        if policy != .none { #expect(refused == 0) }
+        if policy != .none { expect(refused, equals: 0) }
         cache.rig.delivers = { _, _, _ in true }
         var most = 0
         for _ in 0..<50 {
             cache.rig.advance(milliseconds: 10)
             most = max(most, cache.rig.memory(2).data)
         }
-        #expect((most <= Cache.limit * 11 / 10) == (level == ApplyLevel.newest), "\(most) bytes")
+        expect(
+            (most <= Cache.limit * 11 / 10), equals: (level == ApplyLevel.newest), "\(most) bytes")
         cache.expectEqualStates()
     }
 
@@ -151,37 +153,37 @@ private final class Cache {
         _ = cache.run(
             "STREAM.SET", "{b}events", "CAPTURE", "{b}k", "EVENTS", "e", "VALUES", "9000", "MAXLEN",
             "9000")
-        #expect(cache.write("{b}k", 0..<700) == 0)
+        expect(cache.write("{b}k", 0..<700), equals: 0)
         cache.expectEqualStates()
         let words = cache.run("XRANGE", "{b}events", "-", "+").split(separator: "\r\n")
         let evicted = words.filter { $0.hasPrefix("{b}k") }.map(String.init)
-        #expect(evicted.count > 200 && evicted.count == 700 - cache.count("{b}k", 0..<700))
-        #expect(
+        expect(evicted.count > 200 && evicted.count == 700 - cache.count("{b}k", 0..<700))
+        expect(
             Set(evicted).count == evicted.count && cache.run([["EXISTS"] + evicted]) == ":0\r\n")
-        #expect(!words.contains("value"))
+        expect(!words.contains("value"))
     }
 
     @Test("keys without a deadline stay under a volatile policy, and then writes are refused")
     func volatile() throws {
         let cache = try Cache(.volatileLRU)
         cache.write("timed", 0..<100) { _ in ["EX", "9000"] }
-        #expect(cache.run("PERSIST", "timed0") == ":1\r\n")
+        expect(cache.run("PERSIST", "timed0"), equals: ":1\r\n")
         let refused = cache.write("k", 0..<500)
-        #expect((50...150).contains(refused))
-        #expect(cache.count("k", 0..<500) == 500 - refused)
-        #expect(cache.count("timed", 0..<100) == 1)
+        expect((50...150).contains(refused))
+        expect(cache.count("k", 0..<500), equals: 500 - refused)
+        expect(cache.count("timed", 0..<100), equals: 1)
     }
 
     @Test("volatile-ttl takes the earliest deadlines, also where they have moved") func ttl() throws
     {
         let cache = try Cache(.volatileTTL)
         cache.write("{b}", 0..<300) { ["EX", "\(9000 + $0)"] }
-        #expect(cache.run("EXPIRE", "{b}0", "99999") == ":1\r\n")
+        expect(cache.run("EXPIRE", "{b}0", "99999"), equals: ":1\r\n")
         cache.write("{b}forever", 0..<200)
         let left = cache.count("{b}", 1..<300)
-        #expect((100...250).contains(left))
-        #expect(cache.count("{b}", 300 - left..<300) == left)
-        #expect(cache.count("{b}", 0..<1) == 1)
+        expect((100...250).contains(left))
+        expect(cache.count("{b}", 300 - left..<300), equals: left)
+        expect(cache.count("{b}", 0..<1), equals: 1)
     }
 
     @Test(
@@ -197,8 +199,8 @@ private final class Cache {
             for group: UInt32 in [1, 2] { cache.rig.lead(1, group: group) }
             cache.client = cache.rig.connect(1)
         }
-        #expect(cache.write("{b}scan", 0..<400) == 0)
-        #expect(cache.count("{b}hot", 0..<100) >= 97)
+        expect(cache.write("{b}scan", 0..<400), equals: 0)
+        expect(cache.count("{b}hot", 0..<100), atLeast: 97)
     }
 
     @Test("a cold shard gives way to a hot one", arguments: [1, 2]) func shards(loops: Int) throws {
@@ -207,22 +209,22 @@ private final class Cache {
         cache.write("{a}", 0..<300)
         for _ in 0..<30 { cache.read("{b}", 0..<50) }
         for first in stride(from: 50, to: 300, by: 10) {
-            #expect(cache.write("{b}", first..<first + 10) == 0)
+            expect(cache.write("{b}", first..<first + 10), equals: 0)
             cache.read("{b}", 0..<first + 10)
         }
         // In proportion to their sizes, each shard would keep about 215.
-        #expect(cache.count("{b}", 0..<300) >= 280)
-        #expect(cache.count("{a}", 0..<300) < 120)
+        expect(cache.count("{b}", 0..<300), atLeast: 280)
+        expect(cache.count("{a}", 0..<300), below: 120)
     }
 
     @Test("the leader evicts for a follower with less memory") func follower() throws {
         let cache = try Cache(.allKeysLRU) { $0 == 2 ? Cache.limit : 0 }
         for first in stride(from: 0, to: 1000, by: 50) {
-            #expect(cache.write("k", first..<first + 50) == 0)
-            #expect(cache.used(on: 2) <= Cache.limit)
+            expect(cache.write("k", first..<first + 50), equals: 0)
+            expect(cache.used(on: 2), atMost: Cache.limit)
         }
         let large = String(repeating: "v", count: Cache.limit / 2)
-        #expect(cache.run("SET", "large", large) == "+OK\r\n")
+        expect(cache.run("SET", "large", large), equals: "+OK\r\n")
         cache.expectEqualStates()
     }
 
@@ -238,29 +240,30 @@ private final class Cache {
                 let set = ["SET", "k\(count).\(number)", String(repeating: "v", count: 2000)]
                 let reply =
                     isWaiting[number] ? cache.rig.take(client) : cache.rig.run([set], on: client)
-                #expect(reply == "" || reply == "+OK\r\n")
+                expect(reply == "" || reply == "+OK\r\n")
                 isWaiting[number] = reply.isEmpty
                 if !reply.isEmpty { count += 1 }
             }
             cache.rig.advance(milliseconds: 10)
             most = max(most, cache.used(on: 2))
         }
-        #expect(count > 3 * Cache.limit / 2000)
+        expect(count, above: 3 * Cache.limit / 2000)
         // The last write that fits may take more than its request has.
-        #expect((Cache.limit * 9 / 10...Cache.limit + 500).contains(most))
+        expect((Cache.limit * 9 / 10...Cache.limit + 500).contains(most))
     }
 
     @Test("a write that no room is made for is refused after four seconds") func patience() throws {
         let cache = try Cache(.allKeysLRU) { $0 == 2 ? Cache.limit : 0 }
         cache.write("k", 0..<500)
         cache.rig.deliversBulk = { from, _ in from != 2 }
-        #expect(
+        expect(
             cache.rig.run(
-                [["SET", "large", String(repeating: "v", count: 50_000)]], on: cache.client) == "")
+                [["SET", "large", String(repeating: "v", count: 50_000)]], on: cache.client),
+            equals: "")
         cache.rig.advance(milliseconds: 3900)
-        #expect(cache.rig.take(cache.client) == "")
+        expect(cache.rig.take(cache.client), equals: "")
         cache.rig.advance(milliseconds: 200)
-        #expect(cache.rig.take(cache.client) == Cache.refusal)
+        expect(cache.rig.take(cache.client), equals: Cache.refusal)
     }
 
     @Test("a large write waits for room; one that can never fit costs no key") func large() throws {
@@ -268,13 +271,13 @@ private final class Cache {
         cache.write("k", 0..<500)
         cache.rig.advance(milliseconds: 200)
         let count = cache.count("k", 0..<500)
-        #expect(cache.run("SETRANGE", "large", "\(Cache.limit)", "x") == Cache.refusal)
-        #expect(cache.count("k", 0..<500) == count)
-        #expect(cache.run("SET", "large", String(repeating: "v", count: 100_000)) == "+OK\r\n")
-        #expect(cache.rig.counters(0).memoryWaits > 0)
+        expect(cache.run("SETRANGE", "large", "\(Cache.limit)", "x"), equals: Cache.refusal)
+        expect(cache.count("k", 0..<500), equals: count)
+        expect(cache.run("SET", "large", String(repeating: "v", count: 100_000)), equals: "+OK\r\n")
+        expect(cache.rig.counters(0).memoryWaits, above: 0)
         cache.rig.advance(milliseconds: 500)
-        #expect(cache.count("k", 0..<500) > count * 4 / 10)
-        #expect(cache.used(on: 0) <= Cache.limit)
+        expect(cache.count("k", 0..<500), above: count * 4 / 10)
+        expect(cache.used(on: 0), atMost: Cache.limit)
     }
 
     @Test("nothing is evicted for what a log held earlier") func replay() throws {
@@ -282,36 +285,37 @@ private final class Cache {
         let cache = try Cache(.allKeysLRU) { _ in limit }
         cache.write("{b}", 0..<300)
         cache.write("{a}", 0..<600)
-        #expect(cache.run([["DEL"] + (0..<600).map { "{a}\($0)" }]) == ":600\r\n")
+        expect(cache.run([["DEL"] + (0..<600).map { "{a}\($0)" }]), equals: ":600\r\n")
         limit = Cache.limit
         cache.rig.crash(2)
         try cache.rig.start(2)
         cache.rig.advance(milliseconds: 3000)
-        #expect(cache.count("{b}", 0..<300) == 300)
+        expect(cache.count("{b}", 0..<300), equals: 300)
     }
 
     @Test("keys that are read outlast large values that small requests make") func amplified()
         throws
     {
         let cache = try Cache(.allKeysLFU)
-        #expect(cache.run("SET", "{b}source", String(repeating: "v", count: 4000)) == "+OK\r\n")
+        expect(
+            cache.run("SET", "{b}source", String(repeating: "v", count: 4000)), equals: "+OK\r\n")
         cache.write("{b}hot", 0..<50)
         for number in 0..<200 {
-            #expect(cache.run("COPY", "{b}source", "{b}\(number)") == ":1\r\n")
-            #expect(cache.run("APPEND", "{b}source", "v").hasPrefix(":4"))
+            expect(cache.run("COPY", "{b}source", "{b}\(number)"), equals: ":1\r\n")
+            expect(cache.run("APPEND", "{b}source", "v").hasPrefix(":4"))
 
             if number % 10 == 0 { cache.read("{b}hot", 0..<50) }
         }
-        #expect(cache.count("{b}hot", 0..<50) >= 40)
+        expect(cache.count("{b}hot", 0..<50), atLeast: 40)
     }
 
     @Test("a write that doesn't fit beside a stream costs no key") func besideStream() throws {
         let cache = try Cache(.allKeysLRU)
         let part = String(repeating: "v", count: Cache.limit / 10)
-        for _ in 0..<6 { #expect(cache.run("XADD", "{b}stream", "*", "f", part).hasPrefix("$")) }
+        for _ in 0..<6 { expect(cache.run("XADD", "{b}stream", "*", "f", part).hasPrefix("$")) }
         cache.write("{b}", 0..<50)
-        #expect(cache.run("SET", "{b}", String(repeating: part, count: 5)) == Cache.refusal)
-        #expect(cache.count("{b}", 0..<50) == 50)
+        expect(cache.run("SET", "{b}", String(repeating: part, count: 5)), equals: Cache.refusal)
+        expect(cache.count("{b}", 0..<50), equals: 50)
     }
 
     @Test("a node whose own rules differ says so when keys go against them") func differing() throws
@@ -323,7 +327,8 @@ private final class Cache {
         rig.link()
         _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
         rig.advance(milliseconds: 1000)
-        #expect(rig.log(1).count { $0.contains("has evicted keys of the sharded keyspace") } == 1)
+        expect(
+            rig.log(1).count { $0.contains("has evicted keys of the sharded keyspace") }, equals: 1)
     }
 
     @Test(
@@ -338,10 +343,12 @@ private final class Cache {
         let client = rig.connect(0)
         _ = rig.run([["SET", "{b}job", String(repeating: "v", count: 9800)]], on: client)
         rig.advance(milliseconds: 3000)
-        #expect(rig.run([["EXISTS", "{b}job"]], on: client) == ":1\r\n")
-        #expect(rig.run([["SET", "{b}", Cache.value]], on: client) == Cache.refusal)
-        #expect(rig.log(0).count { $0.contains("allkeys-lru for the sharded keyspace, but") } == 1)
-        #expect(!rig.log(1).contains { $0.contains("the nodes differ") })
+        expect(rig.run([["EXISTS", "{b}job"]], on: client), equals: ":1\r\n")
+        expect(rig.run([["SET", "{b}", Cache.value]], on: client), equals: Cache.refusal)
+        expect(
+            rig.log(0).count { $0.contains("allkeys-lru for the sharded keyspace, but") }, equals: 1
+        )
+        expect(!rig.log(1).contains { $0.contains("the nodes differ") })
     }
 
     @Test("a full leader says so when only its own rules keep the keys") func keeping() throws {
@@ -353,7 +360,7 @@ private final class Cache {
         rig.advance(milliseconds: 1000)
         _ = rig.run([["SET", "k", String(repeating: "v", count: 9800)]], on: rig.connect(0))
         rig.advance(milliseconds: 1000)
-        #expect(rig.log(0).count { $0.contains("more permissive eviction policy") } == 1)
+        expect(rig.log(0).count { $0.contains("more permissive eviction policy") }, equals: 1)
     }
 
     @Test("after a start nothing goes by the policy that the directory's snapshot had")
@@ -373,32 +380,32 @@ private final class Cache {
         rig.delivers = { _, _, message in message.group != .directory }
         for node in 0..<3 { try rig.start(node) }
         rig.advance(milliseconds: 3000)
-        let client = rig.connect(try #require(rig.leader(of: 1)))
-        #expect(rig.run([["INFO", "memory"]], on: client).contains("maxmemory_policy:allkeys-lru"))
-        #expect(
-            rig.run([["SET", "{b}", String(repeating: "v", count: 19_880)]], on: client)
-                == "+OK\r\n")
+        let client = rig.connect(try require(rig.leader(of: 1)))
+        expect(rig.run([["INFO", "memory"]], on: client).contains("maxmemory_policy:allkeys-lru"))
+        expect(
+            rig.run([["SET", "{b}", String(repeating: "v", count: 19_880)]], on: client),
+            equals: "+OK\r\n")
         rig.advance(milliseconds: 1000)
-        #expect(rig.run([["EXISTS", "{b}"]], on: client) == ":1\r\n")
+        expect(rig.run([["EXISTS", "{b}"]], on: client), equals: ":1\r\n")
     }
 
     @Test("a database has its own policy and quota") func databases() throws {
         let cache = try Cache(.none, databases: "1:allkeys-lru:50000 2:noeviction:20000")
         cache.client = cache.rig.connect(1, .plain)
         cache.write("job", 0..<100)
-        #expect(cache.run("SELECT", "1") == "+OK\r\n")
-        #expect(cache.run("INFO", "memory").contains("maxmemory_policy:allkeys-lru\r\n"))
-        #expect(cache.write("k", 0..<500) == 0)
-        #expect((85...105).contains(cache.count("k", 0..<500)))
-        #expect(cache.run("SELECT", "2") == "+OK\r\n")
-        #expect((55...65).contains(cache.write("k", 0..<100)))
-        #expect(cache.run("SET", "k", Cache.value).contains("quota"))
-        #expect(cache.rig.counters(0).memoryRefusals == 0)
+        expect(cache.run("SELECT", "1"), equals: "+OK\r\n")
+        expect(cache.run("INFO", "memory").contains("maxmemory_policy:allkeys-lru\r\n"))
+        expect(cache.write("k", 0..<500), equals: 0)
+        expect((85...105).contains(cache.count("k", 0..<500)))
+        expect(cache.run("SELECT", "2"), equals: "+OK\r\n")
+        expect((55...65).contains(cache.write("k", 0..<100)))
+        expect(cache.run("SET", "k", Cache.value).contains("quota"))
+        expect(cache.rig.counters(0).memoryRefusals, equals: 0)
         let findings = cache.run("MEMORY", "DOCTOR")
-        #expect(findings.contains("keys of database 2 take") && !findings.contains("database 1"))
-        #expect(cache.run("SELECT", "0") == "+OK\r\n")
-        #expect(cache.run("INFO", "memory").contains("maxmemory_policy:noeviction\r\n"))
-        #expect(cache.count("job", 0..<100) == 100)
+        expect(findings.contains("keys of database 2 take") && !findings.contains("database 1"))
+        expect(cache.run("SELECT", "0"), equals: "+OK\r\n")
+        expect(cache.run("INFO", "memory").contains("maxmemory_policy:noeviction\r\n"))
+        expect(cache.count("job", 0..<100), equals: 100)
     }
 
     @Test(
@@ -408,7 +415,7 @@ private final class Cache {
         let cache = try Cache(.none, databases: "sharded:\(policy):50000")
         cache.write("k", 0..<10)
         cache.rig.advance(milliseconds: 6000)
-        #expect(!(0..<3).flatMap(cache.rig.log).contains { $0.contains("the nodes differ") })
+        expect(!(0..<3).flatMap(cache.rig.log).contains { $0.contains("the nodes differ") })
     }
 
     @Test("what only the leader's node has taken in delays a write for a moment, not for good")
@@ -420,29 +427,29 @@ private final class Cache {
             return message.group != GroupID(2)
         }
         let value = String(repeating: "v", count: Cache.limit * 6 / 10)
-        #expect(cache.rig.run([["SET", "{a}", value]], on: cache.rig.connect(0)) == "")
+        expect(cache.rig.run([["SET", "{a}", value]], on: cache.rig.connect(0)), equals: "")
         cache.rig.advance(milliseconds: 20)
-        #expect(cache.rig.run([["SET", "{b}", value]], on: cache.client) == "")
+        expect(cache.rig.run([["SET", "{b}", value]], on: cache.client), equals: "")
         cache.rig.advance(milliseconds: 200)
-        #expect(cache.rig.take(cache.client) == "+OK\r\n")
+        expect(cache.rig.take(cache.client), equals: "+OK\r\n")
     }
 
     @Test("WATCH notices an eviction") func watch() throws {
         let cache = try Cache(.volatileLRU)
-        #expect(cache.run("SET", "{b}0", "v", "EX", "9000") == "+OK\r\n")
+        expect(cache.run("SET", "{b}0", "v", "EX", "9000"), equals: "+OK\r\n")
         let watcher = cache.rig.connect(0)
-        #expect(cache.rig.run([["WATCH", "{b}0"]], on: watcher) == "+OK\r\n")
+        expect(cache.rig.run([["WATCH", "{b}0"]], on: watcher), equals: "+OK\r\n")
         cache.write("{b}", 5..<500)
-        #expect(
-            cache.rig.run([["MULTI"], ["DEL", "{b}1"], ["EXEC"]], on: watcher)
-                == "+OK\r\n+QUEUED\r\n*-1\r\n")
+        expect(
+            cache.rig.run([["MULTI"], ["DEL", "{b}1"], ["EXEC"]], on: watcher),
+            equals: "+OK\r\n+QUEUED\r\n*-1\r\n")
     }
 
     @Test("nothing is evicted before all nodes know how") func level() throws {
         let cache = try Cache(.allKeysLRU, level: ApplyLevel.messages)
         let refused = cache.write("k", 0..<500)
-        #expect(refused > 0 && cache.count("k", 0..<500) == 500 - refused)
-        #expect(
+        expect(refused > 0 && cache.count("k", 0..<500) == 500 - refused)
+        expect(
             cache.run("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu").contains(
                 "level 6 is needed"))
     }
@@ -455,7 +462,7 @@ private final class Cache {
             memory.add(
                 ShardMemory.Ask(database: .sharded, byteCount: byteCount, index: LogIndex(index)))
         }
-        #expect(memory.askedByteCount(of: .sharded) == 300)
+        expect(memory.askedByteCount(of: .sharded), equals: 300)
     }
 
     @Test("less than one large key is asked of one shard, not of each") func largeKeys() {
@@ -464,7 +471,7 @@ private final class Cache {
             let parts = Evictor.divide(
                 1600, among: Array(repeating: spread, count: 16), beside: [], isByWorth: true,
                 seed: seed)
-            #expect(parts.filter { $0 > 0 } == [1600])
+            expect(parts.filter { $0 > 0 }, equals: [1600])
         }
     }
 
@@ -479,26 +486,27 @@ private final class Cache {
         let eviction = Eviction(
             [KeyPrint(rawValue: 0x0102)],
             within: EvictionScope(needsDeadline: true, unchangedSince: 7))
-        #expect(eviction.encode() == [1, 7, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0])
-        #expect(try Eviction(decoding: eviction.encode()) == eviction)
+        expect(eviction.encode(), equals: [1, 7, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0])
+        try expect(Eviction(decoding: eviction.encode()), equals: eviction)
         var generator = SeededGenerator(seed: 1)
         let machine = StateMachine(kind: .shard)
         for notice in contents.map({ MemoryNotice($0, of: GroupID(2)) }) {
             let bytes = notice.encode()
-            #expect(try MemoryNotice(decoding: bytes) == notice)
+            try expect(MemoryNotice(decoding: bytes), equals: notice)
             for count in bytes.indices {
-                #expect((try? MemoryNotice(decoding: Array(bytes[..<count]))) == nil)
+                expectNil((try? MemoryNotice(decoding: Array(bytes[..<count]))))
             }
             for _ in 0..<500 {
                 var damaged = bytes
                 damaged[generator.below(bytes.count)] = UInt8(generator.below(256))
-                #expect(
+                expect(
                     (try? MemoryNotice(decoding: damaged)).map { $0.encode().count == bytes.count }
                         ?? true)
                 let random = Eviction(
                     [KeyPrint(rawValue: generator.next())], within: eviction.scope)
-                #expect(
-                    machine.evict(random, in: .whole(0), now: 0, index: LogIndex(9)).keyCount == 0)
+                expect(
+                    machine.evict(random, in: .whole(0), now: 0, index: LogIndex(9)).keyCount,
+                    equals: 0)
             }
         }
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -33,19 +34,19 @@ import Testing
         (memory.own.used, memory.own.evictable) = (200_000, 200_000)
         memory.compareWithLimit()
         let asks = evictor.divideShortage(of: &memory, among: shards, now: now)
-        #expect(asks.map(\.shard.rawValue) == [0, 2])
+        expect(asks.map(\.shard.rawValue), equals: [0, 2])
         let excess = asks.map(\.ask.byteCount).reduce(0, +) - memory.shortage
-        #expect((0...2).contains(excess))
-        #expect(!memory.own.spread.isEmpty)
+        expect((0...2).contains(excess))
+        expect(!memory.own.spread.isEmpty)
     }
 
     @Test("evicts only on request, with one entry in flight") func oneEntry() {
         var shard = cache(ShardRig.leader())
-        #expect(Evictor.mayEvict(in: shard, now: now) == false)
+        expect(Evictor.mayEvict(in: shard, now: now), equals: false)
         ask(shard)
-        #expect(Evictor.mayEvict(in: shard, now: now) == true)
+        expect(Evictor.mayEvict(in: shard, now: now), equals: true)
         shard.open.isEvicting = true
-        #expect(Evictor.mayEvict(in: shard, now: now) == false)
+        expect(Evictor.mayEvict(in: shard, now: now), equals: false)
     }
 
     @Test("removes victims on apply, unless they were rewritten", arguments: [false, true])
@@ -57,19 +58,22 @@ import Testing
         var work = 0
         let chosen = evictor.chooseVictims(
             in: shard, shardCount: 1, fault: nil, now: now, work: &work)
-        let eviction = try #require(chosen.first).eviction
-        #expect(machine.keyCount(of: .sharded) == 1000)
-        #expect(Evictor.mayEvict(in: shard, now: now) == false)
+        let eviction = try require(chosen.first).eviction
+        expect(machine.keyCount(of: .sharded), equals: 1000)
+        expect(Evictor.mayEvict(in: shard, now: now), equals: false)
         if areRewritten { ShardRig.fill(machine, keyCount: 1000, at: 2) }
         let entry = LogEntry(
             term: Term(1), index: LogIndex(3), kind: .command, stamp: now.wallMilliseconds,
             payload: [UInt8]())
         let (step, _) = Evictor.apply(
             eviction, of: entry, to: .sharded, in: machine, ComponentRig.settings())
-        #expect(machine.keyCount(of: .sharded) == 1000 - (areRewritten ? 0 : eviction.prints.count))
+        expect(
+            machine.keyCount(of: .sharded),
+            equals: 1000 - (areRewritten ? 0 : eviction.prints.count))
         // A repeated request is reduced by what has been freed since.
         ask(shard)
-        #expect(shard.local.memory.askedByteCount(of: .sharded) == max(0, 2000 - step.byteCount))
+        expect(
+            shard.local.memory.askedByteCount(of: .sharded), equals: max(0, 2000 - step.byteCount))
     }
 
     @Test("is outvoted 2 s after a majority's consent has lapsed") func consent() {
@@ -80,16 +84,16 @@ import Testing
             let time = now.boot.advanced(milliseconds: milliseconds)
             evictor.receive(stricter, from: ShardRig.members[2].node, now: time)
             let isOutvoted = evictor.isOutvoted(at: 0, of: shard, canAgree: true, now: time)
-            #expect(isOutvoted == (milliseconds > 7000))
+            expect(isOutvoted, equals: (milliseconds > 7000))
         }
-        #expect(evictor.takeOutvotedWarning() != nil)
-        #expect(evictor.takeOutvotedWarning() == nil)
+        expect(evictor.takeOutvotedWarning() != nil)
+        expectNil(evictor.takeOutvotedWarning())
     }
 
     @Test("advertises new rules at once") func advertising() {
-        #expect(evictor.takeDueConsent(now: now.boot) == EvictionConsent(rules))
-        #expect(evictor.takeDueConsent(now: now.boot) == nil)
+        expect(evictor.takeDueConsent(now: now.boot), equals: EvictionConsent(rules))
+        expectNil(evictor.takeDueConsent(now: now.boot))
         evictor.adopt(EvictionRules())
-        #expect(evictor.takeDueConsent(now: now.boot) == EvictionConsent(rawValue: 0))
+        expect(evictor.takeDueConsent(now: now.boot), equals: EvictionConsent(rawValue: 0))
     }
 }

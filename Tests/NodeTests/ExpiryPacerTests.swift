@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Replication
@@ -10,6 +11,6 @@ import Testing
         for count in [200, 200, 700] { steps.append(pacer.takeSteps(forWrites: count)) }
         pacer.noteStep(reachedLimit: false)
         steps.append(pacer.takeSteps(forWrites: 1000))
-        #expect(steps == [0, 0, 1, 3, 0])
+        expect(steps, equals: [0, 0, 1, 3, 0])
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -20,29 +21,29 @@ import Testing
             message.group != GroupID(1) || (from != 2 && to != 2)
         }
         let old = rig.connect(2)
-        #expect(rig.run([["SET", "{b}1", "old"]], on: old) == "")
-        #expect(rig.run([["SET", "{b}2", "old"]], on: old) == "")
+        expect(rig.run([["SET", "{b}1", "old"]], on: old), equals: "")
+        expect(rig.run([["SET", "{b}2", "old"]], on: old), equals: "")
         // Nodes 0 and 1 elect a leader, whose entries reach nobody.
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != 2 && to != 2 && !isAppend(message))
         }
         rig.advance(milliseconds: 2000)
-        let displaced = try #require(rig.leader(of: 1))
-        #expect(displaced != 2)
+        let displaced = try require(rig.leader(of: 1))
+        expect(displaced, differsFrom: 2)
         let client = rig.connect(displaced)
-        #expect(rig.run([["SET", "{b}3", "new"]], on: client) == "")
+        expect(rig.run([["SET", "{b}3", "new"]], on: client), equals: "")
         // Node 2 leads again, and what it had is committed in the place of the newer entries.
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != displaced && to != displaced)
         }
         rig.advance(milliseconds: 3000)
-        #expect(rig.leader(of: 1) == 2)
-        #expect(rig.take(old) == "+OK\r\n+OK\r\n")
+        expect(rig.leader(of: 1), equals: 2)
+        expect(rig.take(old), equals: "+OK\r\n+OK\r\n")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.take(client).hasPrefix("-MOVED "))
-        let leader = try #require(rig.leader(of: 1))
-        #expect(rig.run([["GET", "{b}3"]], on: rig.connect(leader)) == "$-1\r\n")
+        expect(rig.take(client).hasPrefix("-MOVED "))
+        let leader = try require(rig.leader(of: 1))
+        expect(rig.run([["GET", "{b}3"]], on: rig.connect(leader)), equals: "$-1\r\n")
     }
 
     @Test("a read behind an unanswered write is not older than the read")
@@ -55,23 +56,23 @@ import Testing
         let first = rig.connect(0)
         // The write arrives, its acknowledgement doesn't.
         rig.delivers = { _, to, message in message.group != GroupID(1) || to != 0 }
-        #expect(rig.run([["SET", "{b}", "1"]], on: first) == "")
+        expect(rig.run([["SET", "{b}", "1"]], on: first), equals: "")
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != 0 && to != 0)
         }
         rig.advance(milliseconds: 2000)
-        let leader = try #require(rig.leader(of: 1))
-        #expect(leader != 0)
-        #expect(rig.inspect(0)?.role == .leader)
+        let leader = try require(rig.leader(of: 1))
+        expect(leader, differsFrom: 0)
+        expect(rig.inspect(0)?.role, equals: .leader)
         let second = rig.connect(leader)
-        #expect(
-            rig.run([["GET", "{b}"], ["SET", "{b}", "2"], ["GET", "{b}"]], on: second)
-                == "$1\r\n1\r\n+OK\r\n$1\r\n2\r\n")
-        #expect(rig.run([["GET", "{b}"]], on: first) == "")
+        expect(
+            rig.run([["GET", "{b}"], ["SET", "{b}", "2"], ["GET", "{b}"]], on: second),
+            equals: "$1\r\n1\r\n+OK\r\n$1\r\n2\r\n")
+        expect(rig.run([["GET", "{b}"]], on: first), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
         let replies = rig.take(first)
-        #expect(replies.hasPrefix("+OK\r\n-"), "\(replies)")
+        expect(replies.hasPrefix("+OK\r\n-"), "\(replies)")
     }
 
     @Test("a leader that has much to apply still answers the reads that wait for it")
@@ -83,17 +84,17 @@ import Testing
         }
         let writer = rig.connect(0)
         for number in 0..<50 {
-            #expect(rig.run([["SET", "{b}\(number)", "v"]], on: writer) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}\(number)", "v"]], on: writer), equals: "+OK\r\n")
         }
         for node in 0..<3 { rig.crash(node) }
         for node in 0..<3 { try rig.start(node) }
         rig.link(applyLevel: ApplyLevel.first)
         let readers = (0..<3).map { rig.connect($0) }
-        for reader in readers { #expect(rig.run([["GET", "{b}49"]], on: reader) == "") }
+        for reader in readers { expect(rig.run([["GET", "{b}49"]], on: reader), equals: "") }
         rig.advance(milliseconds: 3000)
         let replies = readers.map { rig.take($0) }
-        #expect(replies.count { $0 == "$1\r\nv\r\n" } == 1, "\(replies)")
-        #expect(replies.count { $0.hasPrefix("-MOVED ") } == 2, "\(replies)")
+        expect(replies.count { $0 == "$1\r\nv\r\n" }, equals: 1, "\(replies)")
+        expect(replies.count { $0.hasPrefix("-MOVED ") }, equals: 2, "\(replies)")
     }
 
     @Test("a read that is lost with one leader after the other is not sent on without end")
@@ -105,15 +106,15 @@ import Testing
         rig.link()
         rig.lead(1)
         let client = rig.connect(0, .plain)
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
         let before = rig.counters(0).forwards
         rig.deliversBulk = { from, _ in from == 0 }
-        #expect(rig.run([["GET", "{b}"]], on: client) == "")
+        expect(rig.run([["GET", "{b}"]], on: client), equals: "")
         rig.advance(milliseconds: 10_000)
-        #expect(rig.take(client).hasPrefix("-TRYAGAIN the request was lost with each leader"))
-        #expect(rig.counters(0).forwards - before == 3)
+        expect(rig.take(client).hasPrefix("-TRYAGAIN the request was lost with each leader"))
+        expect(rig.counters(0).forwards - before, equals: 3)
         rig.deliversBulk = { _, _ in true }
-        #expect(rig.run([["GET", "{b}"]], on: client) == "$1\r\n1\r\n")
+        expect(rig.run([["GET", "{b}"]], on: client), equals: "$1\r\n1\r\n")
     }
 
     @Test("a muted read that must wait for the next entry mutes nobody else's replies")
@@ -121,16 +122,16 @@ import Testing
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
         rig.lead(0)
         let (muted, other) = (rig.connect(0), rig.connect(0))
-        #expect(rig.run([["SET", "{b}", "1", "PX", "20"]], on: muted) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "1", "PX", "20"]], on: muted), equals: "+OK\r\n")
         // No entry is committed from here on, but rounds of heartbeats are.
         rig.delivers = { _, _, message in !isAppend(message) }
         rig.advance(milliseconds: 21)
-        #expect(rig.run([["CLIENT", "REPLY", "SKIP"], ["GET", "{b}"]], on: muted) == "")
-        #expect(rig.counters(0).roundReads == 1)
-        #expect(rig.run([["PING"]], on: other) == "+PONG\r\n")
+        expect(rig.run([["CLIENT", "REPLY", "SKIP"], ["GET", "{b}"]], on: muted), equals: "")
+        expect(rig.counters(0).roundReads, equals: 1)
+        expect(rig.run([["PING"]], on: other), equals: "+PONG\r\n")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.run([["GET", "{b}"]], on: muted) == "$-1\r\n")
+        expect(rig.run([["GET", "{b}"]], on: muted), equals: "$-1\r\n")
     }
 
     @Test("a write that a new leader commits is answered as done by the old one")
@@ -139,16 +140,16 @@ import Testing
         rig.lead(0)
         let client = rig.connect(0)
         rig.delivers = { _, to, message in message.group != GroupID(1) || to != 0 }
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "")
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != 0 && to != 0)
         }
         rig.advance(milliseconds: 2000)
-        #expect(rig.leader(of: 1) != 0)
-        #expect(rig.take(client) == "")
+        expect(rig.leader(of: 1), differsFrom: 0)
+        expect(rig.take(client), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 2000)
-        #expect(rig.take(client) == "+OK\r\n")
+        expect(rig.take(client), equals: "+OK\r\n")
     }
 
     @Test("a forwarded read whose answer is lost is not sent again behind one that is answered")
@@ -160,16 +161,16 @@ import Testing
         rig.link()
         rig.lead(0)
         let (client, other) = (rig.connect(1, .plain), rig.connect(2, .plain))
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
         rig.deliversBulk = { from, _ in from != 0 }
-        #expect(rig.run([["GET", "{b}"]], on: client) == "")
+        expect(rig.run([["GET", "{b}"]], on: client), equals: "")
         rig.deliversBulk = { _, _ in true }
-        #expect(rig.run([["GET", "{b}"]], on: client) == "")
-        #expect(rig.run([["SET", "{b}", "2"]], on: other) == "+OK\r\n")
+        expect(rig.run([["GET", "{b}"]], on: client), equals: "")
+        expect(rig.run([["SET", "{b}", "2"]], on: other), equals: "+OK\r\n")
         rig.advance(milliseconds: 2000)
         let replies = rig.take(client)
-        #expect(replies.hasPrefix("-TRYAGAIN "), "\(replies)")
-        #expect(replies.hasSuffix("\r\n$1\r\n1\r\n"), "\(replies)")
+        expect(replies.hasPrefix("-TRYAGAIN "), "\(replies)")
+        expect(replies.hasSuffix("\r\n$1\r\n1\r\n"), "\(replies)")
     }
 
     @Test("a write whose fate stays open is answered as uncertain")
@@ -180,27 +181,28 @@ import Testing
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != 0 && to != 0)
         }
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "")
         rig.advance(milliseconds: 1500)
-        #expect(rig.take(client) == "")
+        expect(rig.take(client), equals: "")
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(client).hasPrefix("-UNCERTAIN "))
+        expect(rig.take(client).hasPrefix("-UNCERTAIN "))
     }
 
     @Test("a flush that some shards did and others may have is uncertain as a whole")
     func partialFlush() throws {
         let rig = try ClusterRig()
         let client = rig.connect(0)
-        #expect(
-            rig.run([["SET", "{b}", "1"], ["SET", "{a}", "1"]], on: client) == "+OK\r\n+OK\r\n")
+        expect(
+            rig.run([["SET", "{b}", "1"], ["SET", "{a}", "1"]], on: client),
+            equals: "+OK\r\n+OK\r\n")
         // Group 1's entry is overwritten by that of another leader; group 2's is done.
         rig.delivers = { from, to, message in
             message.group != GroupID(1) || (from != 0 && to != 0)
         }
-        #expect(rig.run([["FLUSHALL"]], on: client) == "")
+        expect(rig.run([["FLUSHALL"]], on: client), equals: "")
         rig.advance(milliseconds: 2000)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 2000)
-        #expect(rig.take(client).hasPrefix("-UNCERTAIN "))
+        expect(rig.take(client).hasPrefix("-UNCERTAIN "))
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Gossip
 import Primitives
 import Testing
@@ -38,7 +39,7 @@ import Topology
 
     private func client(_ commands: [String]..., node: Int = 3) -> ClusterRig.Client {
         let client = rig.connect(node, .plain)
-        #expect(
+        expect(
             !rig.run(commands, on: client).split(separator: "\r\n").contains { $0.first == "-" })
         return client
     }
@@ -47,7 +48,7 @@ import Topology
         let publisher = rig.connect(node, .plain)
         let reply = rig.run([["PUBLISH", "c", text]], on: publisher)
         if reply.isEmpty { rig.advance(milliseconds: FeedTimes.returning + 20) }
-        #expect((reply + rig.take(publisher)).hasPrefix(":"))
+        expect((reply + rig.take(publisher)).hasPrefix(":"))
     }
 
     private func script(_ text: String) -> [String] {
@@ -77,12 +78,12 @@ import Topology
         publish("1")
         rig.deliversBulk = { _, to in to != 3 }
         _ = client(["PUBLISH", "c", "2"], script("3"), ["SET", "k", "v"], node: 1)
-        #expect(rig.take(subscriber) == messages("1"))
+        expect(rig.take(subscriber), equals: messages("1"))
         kill(0)
         publish("4")
-        #expect(
-            rig.take(subscriber)
-                == messages("2", "3") + messages("k", on: "__keyevent@0__:set") + messages("4"))
+        expect(
+            rig.take(subscriber),
+            equals: messages("2", "3") + messages("k", on: "__keyevent@0__:set") + messages("4"))
     }
 
     @Test(
@@ -96,11 +97,11 @@ import Topology
         advance(100)
         rig.tell(0, .transferLeadership(GroupID(1), to: ClusterRig.nodeID(1)))
         rig.advance(milliseconds: 50)
-        #expect(rig.leader(of: 1) == 1)
+        expect(rig.leader(of: 1), equals: 1)
         let counter = rig.connect(1, .plain)
         let reply = rig.run([request], on: counter)
         advance(100)
-        #expect((reply + rig.take(counter)).hasSuffix(":1\r\n"))
+        expect((reply + rig.take(counter)).hasSuffix(":1\r\n"))
     }
 
     @Test("a recovered reply counts those who got the message, and no later subscriber")
@@ -109,11 +110,11 @@ import Topology
         let publisher = client(["PUBLISH", "other", "m"], node: 1)
         advance(300)
         rig.deliversBulk = { from, _ in from != 0 }
-        #expect(rig.run([["PUBLISH", "c", "m"]], on: publisher).isEmpty)
+        expect(rig.run([["PUBLISH", "c", "m"]], on: publisher).isEmpty)
         let late = client(["SUBSCRIBE", "c"])
         kill(0)
-        #expect(rig.take(publisher) == ":1\r\n")
-        #expect(rig.take(early) == messages("m") && rig.take(late).hasSuffix(":1\r\n"))
+        expect(rig.take(publisher), equals: ":1\r\n")
+        expect(rig.take(early) == messages("m") && rig.take(late).hasSuffix(":1\r\n"))
     }
 
     @Test("a feed can skip whole terms") func twoTransfers() {
@@ -125,7 +126,7 @@ import Topology
         }
         rig.deliversBulk = { _, _ in true }
         advance(1000)
-        #expect(rig.take(subscriber) == messages("1", "2") && !rig.isClosed(subscriber))
+        expect(rig.take(subscriber) == messages("1", "2") && !rig.isClosed(subscriber))
     }
 
     @Test("a subscription change that waits for the feed takes effect when it was asked for")
@@ -136,15 +137,17 @@ import Topology
         publish("before")
         advance(100)
         let joining = client(["SUBSCRIBE", "c"])
-        #expect(rig.run([["UNSUBSCRIBE"]], on: leaving).isEmpty)
+        expect(rig.run([["UNSUBSCRIBE"]], on: leaving).isEmpty)
         advance(100)
         publish("after")
         rig.deliversBulk = { _, _ in true }
         advance(1000)
-        #expect(
-            rig.take(joining) == "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n" + messages("after"))
-        #expect(
-            rig.take(leaving) == messages("before")
+        expect(
+            rig.take(joining),
+            equals: "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n" + messages("after"))
+        expect(
+            rig.take(leaving),
+            equals: messages("before")
                 + "*3\r\n$11\r\nunsubscribe\r\n$1\r\nc\r\n:0\r\n")
     }
 
@@ -155,16 +158,16 @@ import Topology
         rig.advance(milliseconds: 1900)
         publish("before")
         let late = rig.connect(0, .plain)
-        #expect(rig.run([["SUBSCRIBE", "c"]], on: late).isEmpty)
+        expect(rig.run([["SUBSCRIBE", "c"]], on: late).isEmpty)
         rig.delivers = { _, _, _ in true }
         advance(1000)
-        #expect(rig.take(early) == messages("before") && rig.take(late).hasSuffix(":1\r\n"))
+        expect(rig.take(early) == messages("before") && rig.take(late).hasSuffix(":1\r\n"))
     }
 
     @Test("without leases, a heartbeat round confirms a subscription") func withoutLeases() throws {
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
         rig.link()
-        #expect(rig.run([["SUBSCRIBE", "c"]], on: rig.connect(2, .plain)).hasSuffix(":1\r\n"))
+        expect(rig.run([["SUBSCRIBE", "c"]], on: rig.connect(2, .plain)).hasSuffix(":1\r\n"))
     }
 
     @Test("past the retention, a subscriber is disconnected and gets nothing behind the gap")
@@ -179,16 +182,16 @@ import Topology
         publish("retained")
         rig.deliversBulk = { _, _ in true }
         advance(1000)
-        #expect(rig.take(subscriber).isEmpty && rig.isClosed(subscriber))
+        expect(rig.take(subscriber).isEmpty && rig.isClosed(subscriber))
     }
 
     @Test("without a quorum, a subscriber is disconnected after five seconds") func noQuorum() {
         let subscriber = client(["SUBSCRIBE", "c"])
         rig.crash(1)
         kill(0)
-        #expect(!rig.isClosed(subscriber))
+        expect(!rig.isClosed(subscriber))
         advance(2200)
-        #expect(rig.isClosed(subscriber))
+        expect(rig.isClosed(subscriber))
     }
 
     @Test(
@@ -200,10 +203,10 @@ import Topology
         let subscriber = client(["SUBSCRIBE", "c"])
         let writer = client(["SELECT", "9"], script("1"))
         rig.deliversBulk = { ($0, $1) != (from, to) }
-        #expect(rig.run([script("2"), ["PUBLISH", "c", "3"]], on: writer).isEmpty)
+        expect(rig.run([script("2"), ["PUBLISH", "c", "3"]], on: writer).isEmpty)
         kill(1)
-        #expect(rig.take(writer) == ":7\r\n:1\r\n")
-        #expect(rig.take(subscriber) == messages("1", "2", "3"))
+        expect(rig.take(writer), equals: ":7\r\n:1\r\n")
+        expect(rig.take(subscriber), equals: messages("1", "2", "3"))
     }
 
     @Test(
@@ -216,20 +219,20 @@ import Topology
         rig.readsLog = { _ in nil }
         rig.delivers = { from, to, message in message.group != GroupID(2) || from != 2 && to != 2 }
         rig.deliversBulk = { ($0, $1) != (1, 0) }
-        #expect(rig.run([script("2")], on: writer).isEmpty)
+        expect(rig.run([script("2")], on: writer).isEmpty)
         advance(8000)
-        #expect(rig.take(writer).hasPrefix("-UNCERTAIN the writes are committed"))
+        expect(rig.take(writer).hasPrefix("-UNCERTAIN the writes are committed"))
         for _ in 0..<12 {
             _ = rig.run([["SET", "k", String(repeating: "v", count: 2000)]], on: writer)
         }
         advance(100)
         rig.delivers = { _, _, _ in true }
         advance(1000)
-        #expect(rig.counters(2).snapshotsInstalled >= 1 && rig.take(subscriber) == messages("1"))
-        #expect(rig.stateHash(2, group: 2) == rig.stateHash(1, group: 2))
+        expect(rig.counters(2).snapshotsInstalled >= 1 && rig.take(subscriber) == messages("1"))
+        expect(rig.stateHash(2, group: 2), equals: rig.stateHash(1, group: 2))
         rig.lead(2, group: 2)
         kill(1)
-        #expect(rig.take(subscriber) == messages("2"))
+        expect(rig.take(subscriber), equals: messages("2"))
     }
 
     @Test(
@@ -241,7 +244,7 @@ import Topology
         _ = client(["SELECT", database], many, script("30001"))
         advance(500)
         let isComplete = rig.take(subscriber) == (1...30001).map { messages("\($0)") }.joined()
-        #expect(isComplete)
+        expect(isComplete)
     }
 
     @Test(
@@ -257,7 +260,7 @@ import Topology
         var marks = RelayMarks()
         let (lost, next) = (first(term: 5, stamp: 100), first(term: term, stamp: stamp))
         let verdicts = [lost, lost, next, next].map { marks.admit($0) }
-        #expect(verdicts == [true, false, true, false])
+        expect(verdicts, equals: [true, false, true, false])
     }
 
     @Test(
@@ -280,14 +283,14 @@ import Topology
         var reader = ByteReader(bytes)
         let loaded = try MessageOutbox(reading: &reader)
         loaded.encode(into: &again)
-        #expect(again == bytes && loaded.stateHash == outbox.stateHash)
+        expect(again == bytes && loaded.stateHash == outbox.stateHash)
         for _ in 0..<500 {
             var corrupt = bytes
             corrupt[generator.below(bytes.count)] = UInt8(generator.below(256))
             reader = ByteReader(corrupt)
             guard var read = try? MessageOutbox(reading: &reader) else { continue }
             read.remove(through: .max)
-            #expect(read.byteCount == 0)
+            expect(read.byteCount, equals: 0)
         }
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -26,14 +27,16 @@ import Testing
             // It grows and shrinks in turn.
             if generator.next() % 20 < (step / 5000 % 2 == 0 ? 15 : 1) {
                 let isNew = table.insert(name.span, step).isNew
-                #expect(isNew == (model[name] == nil))
+                expect(isNew, equals: (model[name] == nil))
                 if isNew { model[name] = step }
             } else {
                 let removed = table.remove(name.span)
-                #expect(removed == model.removeValue(forKey: name))
+                expect(removed, equals: model.removeValue(forKey: name))
             }
         }
-        #expect(Dictionary(uniqueKeysWithValues: table.items.map { ($0.name, $0.value) }) == model)
+        expect(
+            Dictionary(uniqueKeysWithValues: table.items.map { ($0.name, $0.value) }), equals: model
+        )
     }
 
     @Test(
@@ -59,10 +62,10 @@ import Testing
             }
             var work = 0
             let found = topics.indices(of: kind, matching: name.span, work: &work)
-            #expect(found.sorted() == expected)
+            expect(found.sorted(), equals: expected)
             foundCount += found.count
         }
-        #expect(foundCount > 1000)
+        expect(foundCount, above: 1000)
     }
 
     @Test(
@@ -76,7 +79,7 @@ import Testing
             if time % termMilliseconds == 0 { recent.beginTerm(stamp: Int64(time), now: now) }
             recent.sweep(hasLeader: true, now: now)
         }
-        #expect(recent.isEmpty != isKept)
+        expect(recent.isEmpty, differsFrom: isKept)
     }
 
     @Test("a channel isn't compared with the patterns that begin otherwise")
@@ -89,7 +92,7 @@ import Testing
         var work = 0
         let name = Array("user:77:inbox".utf8)
         let found = topics.indices(of: .pattern, matching: name.span, work: &work)
-        #expect(found == [77] && work < 200)
+        expect(found == [77] && work < 200)
     }
 
     @Test(
@@ -101,23 +104,23 @@ import Testing
         let names = (0..<50).map { _ in word(from: "xyz", upTo: 60, &generator) }
         for name in names { sender.add(.changed, name: name) }
         let chunk = sender.takeChunk()
-        let parts = try #require(chunk).parts(of: byteCount)
+        let parts = try require(chunk).parts(of: byteCount)
         var receiver = FeedEnd(group: GroupID(1), attempt: 1)
         var received: [[UInt8]] = []
         for part in parts {
             let records = receiver.receive(part)
-            let bytes = try #require(records)
+            let bytes = try require(records)
             var offset = 0
             while let record = FeedRecord(bytes.span, at: offset) {
                 received.append(Array(bytes[record.name]))
                 offset = record.end
             }
-            #expect(offset == bytes.count)
+            expect(offset, equals: bytes.count)
         }
-        #expect(received == names)
+        expect(received, equals: names)
         var deaf = FeedEnd(group: GroupID(1), attempt: 1)
         let (first, third) = (deaf.receive(parts[0]), deaf.receive(parts[2]))
-        #expect(first != nil && third == nil)
+        expect(first != nil && third == nil)
     }
 
     @Test(
@@ -153,10 +156,10 @@ import Testing
             var receiver = FeedEnd(group: GroupID(1), attempt: attempt)
             for (_, news) in audience.takeNews() {
                 let records = receiver.receive(news)
-                #expect(records == news.bytes)
+                expect(records, equals: news.bytes)
                 answeredCount += 1
             }
         }
-        #expect(answeredCount > 50)
+        expect(answeredCount, above: 50)
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -19,13 +20,13 @@ import Topology
         (writer, reader) = (rig.connect(0, .plain), rig.connect(1, .plain))
         set("a")
         // The first read probes the leader.
-        #expect(rig.run([get], on: reader) == bulk("a"))
+        expect(rig.run([get], on: reader), equals: bulk("a"))
     }
 
     private func bulk(_ value: String) -> String { "$\(value.utf8.count)\r\n\(value)\r\n" }
 
     private func set(_ words: String...) {
-        #expect(rig.run([["SET", "k"] + words], on: writer) == "+OK\r\n")
+        expect(rig.run([["SET", "k"] + words], on: writer), equals: "+OK\r\n")
     }
 
     /// Runs `body` while read index responses are lost, and returns them.
@@ -49,73 +50,74 @@ import Topology
         for client in clients { rig.receive(Array(repeating: get, count: 40), on: client) }
         rig.settle()
         for client in clients {
-            #expect(rig.take(client) == String(repeating: bulk("b"), count: 40))
+            expect(rig.take(client), equals: String(repeating: bulk("b"), count: 40))
         }
-        #expect(servedCount == 400 && rig.counters(1).forwards == before.forwards)
-        #expect(rig.counters(1).readIndexRequests == before.readIndexRequests + 1)
+        expect(servedCount == 400 && rig.counters(1).forwards == before.forwards)
+        expect(rig.counters(1).readIndexRequests, equals: before.readIndexRequests + 1)
     }
 
     @Test func pipelineReadsItsOwnWrites() {
         let gets = Array(repeating: get, count: 8)
-        #expect(
-            rig.run(gets + [["SET", "k", "b"]] + gets, on: reader) == String(
+        expect(
+            rig.run(gets + [["SET", "k", "b"]] + gets, on: reader),
+            equals: String(
                 repeating: bulk("a"), count: 8) + "+OK\r\n" + String(repeating: bulk("b"), count: 8)
         )
-        #expect(servedCount == 8)
+        expect(servedCount, equals: 8)
     }
 
     @Test func laterInputNeedsALaterReadIndex() throws {
         let held = holdingResponses {
-            #expect(rig.run([get], on: reader) == "")
+            expect(rig.run([get], on: reader), equals: "")
             set("b")
-            #expect(rig.run([get], on: reader) == "")
+            expect(rig.run([get], on: reader), equals: "")
         }
-        rig.deliver(try #require(held.first))
-        #expect(rig.take(reader) == bulk("a") + bulk("b"))
-        #expect(servedCount == 2)
+        rig.deliver(try require(held.first))
+        expect(rig.take(reader), equals: bulk("a") + bulk("b"))
+        expect(servedCount, equals: 2)
     }
 
     @Test func readIndexFromBeforeTheClientsWriteIsNotUsed() throws {
         let held = holdingResponses {
-            #expect(rig.run([get], on: reader) == "")
+            expect(rig.run([get], on: reader), equals: "")
             rig.advance(milliseconds: 10)
             // FLUSHALL holds back the read until it is done.
-            #expect(rig.run([["FLUSHALL"], get], on: reader) == "")
+            expect(rig.run([["FLUSHALL"], get], on: reader), equals: "")
         }
-        try #require(held.count == 2)
+        try require(held.count == 2)
         holdingResponses { held.forEach(rig.deliver) }
         rig.advance(milliseconds: 200)
-        #expect(rig.take(reader) == bulk("a") + "+OK\r\n$-1\r\n")
-        #expect(servedCount == 1)
+        expect(rig.take(reader), equals: bulk("a") + "+OK\r\n$-1\r\n")
+        expect(servedCount, equals: 1)
     }
 
     @Test func followerPastTheReadIndexForwards() throws {
-        let held = holdingResponses { #expect(rig.run([get], on: reader) == "") }
+        let held = holdingResponses { expect(rig.run([get], on: reader), equals: "") }
         for value in ["b", "c"] { set(value) }
-        rig.deliver(try #require(held.first))
-        #expect(rig.take(reader) == bulk("c"))
-        #expect(servedCount == 0)
+        rig.deliver(try require(held.first))
+        expect(rig.take(reader), equals: bulk("c"))
+        expect(servedCount, equals: 0)
     }
 
     @Test func laggingFollowerForwardsUntilItHasCaughtUp() {
         rig.delivers = { _, to, message in if case .append = message.body { to != 1 } else { true }
         }
         set("b")
-        #expect(rig.run([get], on: reader) == bulk("b"))
-        #expect(servedCount == 0)
+        expect(rig.run([get], on: reader), equals: bulk("b"))
+        expect(servedCount, equals: 0)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 300)
-        for _ in 0..<2 { #expect(rig.run([get], on: reader) == bulk("b")) }
-        #expect(servedCount == 1)
+        for _ in 0..<2 { expect(rig.run([get], on: reader), equals: bulk("b")) }
+        expect(servedCount, equals: 1)
     }
 
     @Test func lostResponsesDelayOnlyTheFirstRead() {
         holdingResponses {
-            #expect(rig.run([get], on: reader) == "")
+            expect(rig.run([get], on: reader), equals: "")
             rig.advance(milliseconds: 100)
-            #expect(rig.take(reader) == bulk("a"))
+            expect(rig.take(reader), equals: bulk("a"))
             for _ in 0..<10 {
-                #expect(rig.run([get], on: reader) == bulk("a"))
+                expect(rig.run([get], on: reader), equals: bulk("a"))
                 rig.advance(milliseconds: 30)
             }
         }
@@ -124,9 +126,9 @@ import Topology
     @Test func waitingReadSurvivesTheLeader() {
         rig.crash(0)
         rig.unlink(0)
-        #expect(rig.run([get], on: reader) == "")
+        expect(rig.run([get], on: reader), equals: "")
         rig.advance(milliseconds: 1500)
-        #expect(rig.take(reader) == bulk("a"))
+        expect(rig.take(reader), equals: bulk("a"))
     }
 
     @Test func readThatWasSentToAHungLeaderWaitsOnlyOnce() throws {
@@ -134,28 +136,28 @@ import Topology
         rig.link()
         let reader = rig.connect(1, .plain)
         for node in [0, 2] { rig.crash(node) }
-        #expect(rig.run([get], on: reader) == "")
+        expect(rig.run([get], on: reader), equals: "")
         rig.advance(milliseconds: 4500)
-        #expect(rig.take(reader) == "")
+        expect(rig.take(reader), equals: "")
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(reader) == "-CLUSTERDOWN The cluster is down\r\n")
+        expect(rig.take(reader), equals: "-CLUSTERDOWN The cluster is down\r\n")
     }
 
     @Test func writeBehindAWaitingReadSurvivesItsConnection() {
         holdingResponses {
-            #expect(rig.run([get, ["SET", "k", "b"]], on: reader) == "")
+            expect(rig.run([get, ["SET", "k", "b"]], on: reader), equals: "")
             rig.disconnect(reader)
         }
-        #expect(rig.run([get], on: writer) == bulk("b"))
+        expect(rig.run([get], on: writer), equals: bulk("b"))
     }
 
     @Test func expiryGoesByTheLeadersClock() {
         set("b", "PX", "25")
         rig.advance(milliseconds: 20)
-        #expect(rig.run([["PTTL", "k"]], on: reader) == ":5\r\n")
-        #expect(servedCount == 1)
+        expect(rig.run([["PTTL", "k"]], on: reader), equals: ":5\r\n")
+        expect(servedCount, equals: 1)
         rig.advance(milliseconds: 10)
-        #expect(rig.run([get], on: reader) == "$-1\r\n")
+        expect(rig.run([get], on: reader), equals: "$-1\r\n")
     }
 
     @Test(
@@ -167,29 +169,29 @@ import Topology
         _ = rig.run([["SET", "other", "x"]], on: writer)
         rig.advance(milliseconds: 5000)
         _ = rig.run(Array(repeating: example.0, count: count), on: reader)
-        #expect(servedCount == count)
-        #expect(
-            rig.run([["OBJECT", "IDLETIME", "k"]], on: reader)
-                == (example.isUse ? ":0\r\n" : ":5\r\n"))
+        expect(servedCount, equals: count)
+        expect(
+            rig.run([["OBJECT", "IDLETIME", "k"]], on: reader),
+            equals: (example.isUse ? ":0\r\n" : ":5\r\n"))
     }
 
     @Test func quorumReadsAreConfirmedByARound() throws {
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
         rig.link()
         let client = rig.connect(1, .plain)
-        for _ in 0..<2 { #expect(rig.run([get], on: client) == "$-1\r\n") }
-        #expect(rig.counters(1).followerReads == 1)
+        for _ in 0..<2 { expect(rig.run([get], on: client), equals: "$-1\r\n") }
+        expect(rig.counters(1).followerReads, equals: 1)
         rig.delivers = { _, _, message in
             if case .heartbeatResponse = message.body { false } else { true }
         }
-        #expect(rig.run([get], on: client) == "")
+        expect(rig.run([get], on: client), equals: "")
     }
 
     @Test func olderClusterIsNotAsked() throws {
         let rig = try ClusterRig()
         rig.link(applyLevel: ApplyLevel.followerReads - 1)
-        #expect(rig.run([get], on: rig.connect(1, .plain)) == "$-1\r\n")
-        #expect(rig.counters(1).readIndexRequests == 0)
+        expect(rig.run([get], on: rig.connect(1, .plain)), equals: "$-1\r\n")
+        expect(rig.counters(1).readIndexRequests, equals: 0)
     }
 
     @Test func responseToAnEarlierProcessIsIgnored() throws {
@@ -199,9 +201,9 @@ import Topology
         _ = (former.add(1, now: .zero), queue.add(1, now: .zero))
         let numbers = [former.takeRequest(now: .zero), queue.takeRequest(now: .zero)]
         let response = RaftMessage.ReadIndex(index: LogIndex(3), entryTerm: Term(1), clock: 0)
-        queue.receive(response, number: try #require(numbers[0]), now: .zero)
-        #expect(queue.readIndex == nil)
-        queue.receive(response, number: try #require(numbers[1]), now: .zero)
-        #expect(queue.readIndex == response)
+        queue.receive(response, number: try require(numbers[0]), now: .zero)
+        expectNil(queue.readIndex)
+        queue.receive(response, number: try require(numbers[1]), now: .zero)
+        expect(queue.readIndex, equals: response)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import NodeProtocol
 import Primitives
 import Testing
@@ -28,7 +29,7 @@ import Testing
             item(position, isTracked: isTracked).append(request.span, to: &single)
         }
         ForwardFrame.append(run, requests.span, first: item(0, isTracked: isTracked), to: &batched)
-        #expect(batched == single)
+        expect(batched, equals: single)
     }
 
     /// A run of 16 requests of `size` bytes, whose slot changes once.
@@ -71,9 +72,9 @@ import Testing
             return buffer.take()
         }
         for frames in [requests, replies] {
-            #expect(try items(of: frames[0]).count == 16)
-            #expect(try items(of: frames[0]) == items(of: frames[1]))
-            #expect(frames[1].count < frames[0].count - 200)
+            try expect(items(of: frames[0]).count, equals: 16)
+            try expect(items(of: frames[0]), equals: items(of: frames[1]))
+            expect(frames[1].count, below: frames[0].count - 200)
         }
     }
 
@@ -90,10 +91,10 @@ import Testing
             else { continue }
             while case let offset = item.bytes.upperBound, item.advance(in: frame.span) {
                 let alone = ForwardFrame.OrdinaryRequest(at: offset, of: frame.span)
-                #expect(alone?.number == item.number && alone?.bytes == item.bytes)
+                expect(alone?.number == item.number && alone?.bytes == item.bytes)
             }
         }
-        #expect(refusedCount > 100)
+        expect(refusedCount, above: 100)
     }
 
     @Test func readersAgreeOnCorruptAndTruncatedItems() throws {
@@ -127,8 +128,8 @@ import Testing
                 fast = .reply(item.channel, item.number, before: 0, after: 0, bytes: item.bytes)
             }
             guard fast != nil else { continue }
-            try #require(String(describing: fast) == String(describing: general), "round \(round)")
+            try require(String(describing: fast) == String(describing: general), "round \(round)")
         }
-        #expect(requestCount > 5000 && replyCount > 2500)
+        expect(requestCount > 5000 && replyCount > 2500)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -45,7 +46,7 @@ import Testing
         expected += [8] + key + [5, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0] + number
         expected += [0, 2, 1, 2, 1, 0, 0, 0, 69]
         expected += [10] + key + [5, 0, 0, 0, 9, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0, 0, 71]
-        #expect(bytes == expected)
+        expect(bytes, equals: expected)
     }
 
     @Test("a request that is no use of its keys has 128 added to its version") func noTouch() {
@@ -53,14 +54,14 @@ import Testing
         ForwardFrame.append(
             request: [65].span, at: KeyLocation(sharded: SlotID(1)), version: .three,
             of: Self.channel, Self.number, .first, touchesKeys: false, to: &bytes)
-        #expect(bytes.suffix(6) == [131, 1, 0, 0, 0, 65])
+        expect(bytes.suffix(6), equals: [131, 1, 0, 0, 0, 65])
     }
 
     @Test("behind 4 GiB of a reply its parts are numbered from 1 again, and only the first has 0")
     func positions() {
         let most = Int(UInt32.max)
         let found = [0, 1, most, most + 1, 2 * most, 2 * most + 1].map(ForwardFrame.position)
-        #expect(found == [0, 1, .max, 1, .max, 1])
+        expect(found, equals: [0, 1, .max, 1, .max, 1])
     }
 
     @Test("what is cut off or unknown is refused") func damage() throws {
@@ -88,39 +89,39 @@ import Testing
                 head: UInt64(number))
         }
         // Half of them are before the head by now.
-        #expect(requests.index(of: 2000) == nil)
-        #expect(requests.index(of: 9001) == nil)
+        expectNil(requests.index(of: 2000))
+        expectNil(requests.index(of: 9001))
         let index = requests.index(of: 9000)
-        #expect(index.map { requests.request(requests[$0]) } == [UInt8]("4500".utf8))
+        expect(index.map { requests.request(requests[$0]) }, equals: [UInt8]("4500".utf8))
         requests.forget(before: 9998)
-        #expect(requests.indices.count == 1)
+        expect(requests.indices.count, equals: 1)
         requests.forget(before: 10_000)
-        #expect(requests.indices.isEmpty)
+        expect(requests.indices.isEmpty)
     }
 
     @Test("replies of any kind are told apart") func parts() throws {
         let output =
             "+OK\r\n$3\r\na\r\n\r\n$-1\r\n*2\r\n:1\r\n*1\r\n_\r\n%1\r\n+a\r\n,1.5\r\n-UNCERTAIN x\r\n"
         let replies = SubrequestReplies([UInt8](output.utf8))
-        #expect(replies.count == 6)
-        #expect(replies.error(isWrite: false) == "UNCERTAIN x")
-        let error = try #require(replies.error(isWrite: true))
-        #expect(error.hasPrefix("UNCERTAIN some"))
+        expect(replies.count, equals: 6)
+        expect(replies.error(isWrite: false), equals: "UNCERTAIN x")
+        let error = try require(replies.error(isWrite: true))
+        expect(error.hasPrefix("UNCERTAIN some"))
     }
 
     @Test("subrequests that all failed leave nothing done", arguments: [true, false])
     func failedParts(isWrite: Bool) {
         let refused = "-CLUSTERDOWN x\r\n"
-        #expect(
-            SubrequestReplies([UInt8]((refused + refused).utf8)).error(isWrite: isWrite)
-                == "CLUSTERDOWN x")
-        #expect(SubrequestReplies([UInt8](":1\r\n:2\r\n".utf8)).error(isWrite: isWrite) == nil)
+        expect(
+            SubrequestReplies([UInt8]((refused + refused).utf8)).error(isWrite: isWrite),
+            equals: "CLUSTERDOWN x")
+        expectNil(SubrequestReplies([UInt8](":1\r\n:2\r\n".utf8)).error(isWrite: isWrite))
     }
 
     @Test("values come back in the order of their keys") func order() {
         let output = "*2\r\n$1\r\na\r\n$-1\r\n*1\r\n$2\r\n\r\n\r\n*2\r\n:1\r\n_\r\n"
         let replies = SubrequestReplies([UInt8](output.utf8))
         let ordered = replies.elements(inOrder: [1, 4, 0, 2, 3])
-        #expect(ordered == [UInt8]("$2\r\n\r\n\r\n$1\r\na\r\n:1\r\n_\r\n$-1\r\n".utf8))
+        expect(ordered, equals: [UInt8]("$2\r\n\r\n\r\n$1\r\na\r\n:1\r\n_\r\n$-1\r\n".utf8))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -23,7 +24,7 @@ import Testing
             withRequest(isWrite ? "INCR" : "GET", "key") { request in
                 let mayBegin = forwarding.beginRequest(
                     of: Requester(client), to: group, at: .node(leader), using: services)
-                #expect(mayBegin)
+                expect(mayBegin)
                 forwarding.send(
                     request, isWrite: isWrite, at: location, to: group, for: Requester(client),
                     now: ComponentRig.now, using: &services)
@@ -47,12 +48,12 @@ import Testing
             PeerFrame(type: .forwarded, body: body), from: leader, now: ComponentRig.now,
             using: &services)
         let isHeldBack = services.connections[client].hasRefusedRequests
-        #expect(isHeldBack)
-        #expect(forwarding.takeResending().map(\.index) == [client])
+        expect(isHeldBack)
+        expect(forwarding.takeResending().map(\.index), equals: [client])
         let again = forwarding.requestsToResend(
             of: client, 0, now: ComponentRig.later(100), using: &services)
-        #expect(again.map(\.sequence) == [0, 1])
-        #expect(services.takeOutput(of: client) == "")
+        expect(again.map(\.sequence), equals: [0, 1])
+        expect(services.takeOutput(of: client), equals: "")
     }
 
     @Test("what a leader takes and refuses again and again is given up") func refusedForEver()
@@ -73,20 +74,20 @@ import Testing
                 to: &body)
             _ = try forwarding.receiveReplies(
                 PeerFrame(type: .forwarded, body: body), from: leader, now: now, using: &services)
-            #expect(forwarding.takeResending().count == 1)
+            expect(forwarding.takeResending().count, equals: 1)
             let later = ComponentRig.later(second * 1000 + 950)
             let again = forwarding.requestsToResend(of: client, 0, now: later, using: &services)
             let output = services.takeOutput(of: client)
             guard output.isEmpty else {
-                #expect(output.hasPrefix("-CLUSTERDOWN") && second >= 5)
+                expect(output.hasPrefix("-CLUSTERDOWN") && second >= 5)
                 return
             }
-            let record = try #require(again.first)
+            let record = try require(again.first)
             withRequest("GET", "key") { request in
                 let requester = Requester(client, sequence: record.sequence, formerWait: nil)
                 let mayBegin = forwarding.beginRequest(
                     of: requester, to: group, at: .node(leader), using: services)
-                #expect(mayBegin)
+                expect(mayBegin)
                 forwarding.send(
                     request, isWrite: false, at: location, to: group, for: requester, now: later,
                     using: &services)
@@ -104,11 +105,11 @@ import Testing
         forwarding.open(client)
         send([true, false], from: client, &forwarding, &services)
         forwarding.linkLost(to: leader, now: ComponentRig.now, using: &services)
-        #expect(services.takeOutput(of: client).hasPrefix("-UNCERTAIN"))
-        #expect(forwarding.takeResending().map(\.index) == [client])
+        expect(services.takeOutput(of: client).hasPrefix("-UNCERTAIN"))
+        expect(forwarding.takeResending().map(\.index), equals: [client])
         let again = forwarding.requestsToResend(
             of: client, 0, now: ComponentRig.now, using: &services)
-        #expect(again.map(\.isWrite) == [false])
+        expect(again.map(\.isWrite), equals: [false])
     }
 
     @Test("a request whose reply is lost is given up, though later ones are answered")
@@ -131,7 +132,7 @@ import Testing
             forwarding.failOverdue(now: now, using: &services)
         }
         let output = services.takeOutput(of: client)
-        #expect(
+        expect(
             output.hasPrefix("-UNCERTAIN")
                 && output.hasSuffix(String(repeating: ":1\r\n", count: 5)))
     }
@@ -165,31 +166,31 @@ import Testing
     @Test("a gap in a channel refuses all that follows it") func gap() throws {
         var services = ComponentRig.services()
         var incoming = IncomingChannels()
-        let session = try #require(receive([0, 2, 3], &incoming, &services))
-        #expect(incoming.takeRequests(of: session).map(\.number) == [0])
-        #expect(services.statistics.channelRefusals == 1)
-        let next = try #require(receive([0, 1], attempt: 1, &incoming, &services))
-        #expect(next == session && incoming.takeRequests(of: next).map(\.number) == [0, 1])
+        let session = try require(receive([0, 2, 3], &incoming, &services))
+        expect(incoming.takeRequests(of: session).map(\.number), equals: [0])
+        expect(services.statistics.channelRefusals, equals: 1)
+        let next = try require(receive([0, 1], attempt: 1, &incoming, &services))
+        expect(next == session && incoming.takeRequests(of: next).map(\.number) == [0, 1])
     }
 
     @Test("a request whose parts have not come is refused") func missingParts() throws {
         var services = ComponentRig.services()
         var incoming = IncomingChannels()
-        let session = try #require(receive([0], bytes: [], &incoming, &services))
-        #expect(incoming.takeRequests(of: session).isEmpty)
-        #expect(services.statistics.channelRefusals == 1)
+        let session = try require(receive([0], bytes: [], &incoming, &services))
+        expect(incoming.takeRequests(of: session).isEmpty)
+        expect(services.statistics.channelRefusals, equals: 1)
     }
 
     @Test("an attempt is done in one term") func terms() throws {
         var services = ComponentRig.services()
         var incoming = IncomingChannels()
-        let session = try #require(receive([0], &incoming, &services))
+        let session = try require(receive([0], &incoming, &services))
         let verdicts = [
             incoming.mayDo(session, in: group, term: Term(4)),
             incoming.mayDo(session, in: group, term: Term(5)),
             incoming.mayDo(session, in: GroupID(8), term: Term(4)),
         ]
-        #expect(verdicts == [true, false, false])
+        expect(verdicts, equals: [true, false, false])
     }
 
     @Test("below level 12, what is taken away arrives though its leader was deposed meanwhile")
@@ -202,15 +203,16 @@ import Testing
         for command in [["GETDEL", "key"], ["SET", "key", "new", "GET"]] {
             rig.lead(0, group: 1)
             rig.lead(0, group: 2)
-            #expect(
-                rig.run([["SELECT", "1"], ["SET", "key", "old"]], on: client) == "+OK\r\n+OK\r\n")
+            expect(
+                rig.run([["SELECT", "1"], ["SET", "key", "old"]], on: client),
+                equals: "+OK\r\n+OK\r\n")
             rig.delivers = { from, to, _ in from != 0 && to != 0 }
-            #expect(rig.run([command], on: client) == "")
+            expect(rig.run([command], on: client), equals: "")
             rig.advance(milliseconds: 3000)
-            #expect(rig.take(client) == "")
+            expect(rig.take(client), equals: "")
             rig.delivers = { _, _, _ in true }
             rig.advance(milliseconds: 3000)
-            #expect(rig.take(client) == "$3\r\nold\r\n")
+            expect(rig.take(client), equals: "$3\r\nold\r\n")
         }
     }
 }

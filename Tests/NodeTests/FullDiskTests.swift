@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -27,7 +28,7 @@ import Testing
         for count in 0..<60 {
             let reply = rig.run([["SET", "{b}\(count)", Self.value]], on: client)
             if isRefused(reply) { return (rig, client, count) }
-            #expect(reply == "+OK\r\n")
+            expect(reply, equals: "+OK\r\n")
         }
         Issue.record("60 writes of 2000 bytes fit on a full disk")
         return (rig, client, 60)
@@ -36,19 +37,19 @@ import Testing
     @Test("refuse writes, let reads go on, and end by themselves")
     func alone() throws {
         let (rig, client, count) = try full()
-        #expect(count > 10)
-        #expect(isRefused(rig.run([["DEL", "{b}0"]], on: client)))
-        #expect(isRefused(rig.run([["FLUSHALL"]], on: client)))
-        #expect(rig.run([["STRLEN", "{b}0"]], on: client) == ":2000\r\n")
+        expect(count, above: 10)
+        expect(isRefused(rig.run([["DEL", "{b}0"]], on: client)))
+        expect(isRefused(rig.run([["FLUSHALL"]], on: client)))
+        expect(rig.run([["STRLEN", "{b}0"]], on: client), equals: ":2000\r\n")
         // A write that changes nothing needs no room.
-        #expect(rig.run([["SET", "{b}0", "x", "NX"]], on: client) == "$-1\r\n")
-        #expect(rig.run([["INFO", "persistence"]], on: client).contains("martlet_disk:full\r\n"))
+        expect(rig.run([["SET", "{b}0", "x", "NX"]], on: client), equals: "$-1\r\n")
+        expect(rig.run([["INFO", "persistence"]], on: client).contains("martlet_disk:full\r\n"))
         rig.advance(milliseconds: 5000)
-        #expect(isRefused(rig.run([["SET", "{b}", "x"]], on: client)))
+        expect(isRefused(rig.run([["SET", "{b}", "x"]], on: client)))
         rig.isDiskFull = false
         rig.advance(milliseconds: 300)
-        #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
-        #expect(rig.run([["INFO", "persistence"]], on: client).contains("martlet_disk:ok\r\n"))
+        expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["INFO", "persistence"]], on: client).contains("martlet_disk:ok\r\n"))
     }
 
     @Test("refuse writes while the one before them waits for room, which is no sign of a hung disk")
@@ -56,20 +57,20 @@ import Testing
         let rig = try LoopRig()
         rig.found()
         let (first, second) = (rig.connect(), rig.connect())
-        #expect(rig.run([["SET", "{b}", "0"]], on: first) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "0"]], on: first), equals: "+OK\r\n")
         rig.isDiskSlow = true
-        #expect(rig.run([["SET", "{b}", "1"]], on: first) == "")
+        expect(rig.run([["SET", "{b}", "1"]], on: first), equals: "")
         rig.noteRefusalOfWrite(code: 28)
         rig.advance(milliseconds: 1000)
-        #expect(isRefused(rig.run([["SET", "{b}", "2"]], on: second)))
-        #expect(rig.run([["GET", "{b}"]], on: second) == "$1\r\n0\r\n")
-        #expect(rig.counters().hungDisks == 0 && rig.counters().fullDisks == 1)
+        expect(isRefused(rig.run([["SET", "{b}", "2"]], on: second)))
+        expect(rig.run([["GET", "{b}"]], on: second), equals: "$1\r\n0\r\n")
+        expect(rig.counters().hungDisks == 0 && rig.counters().fullDisks == 1)
         rig.noteRefusalOfWrite(code: 0)
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(first.id) == "+OK\r\n")
+        expect(rig.takeReceived(first.id), equals: "+OK\r\n")
         rig.advance(milliseconds: 300)
-        #expect(rig.run([["SET", "{b}", "2"]], on: second) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "2"]], on: second), equals: "+OK\r\n")
     }
 
     @Test("lose nothing that was acknowledged, also when the node restarts while full")
@@ -79,7 +80,7 @@ import Testing
         again.advance(milliseconds: 2000)
         let client = again.connect()
         for number in 0..<count {
-            #expect(again.run([["STRLEN", "{b}\(number)"]], on: client) == ":2000\r\n")
+            expect(again.run([["STRLEN", "{b}\(number)"]], on: client), equals: ":2000\r\n")
         }
     }
 
@@ -90,25 +91,26 @@ import Testing
         let again = try LoopRig(folders: rig.folders, isDiskFull: true) {
             $0.parkMilliseconds = 100
         }
-        #expect(again.run([["PING"]], on: again.connect()) == "+PONG\r\n")
+        expect(again.run([["PING"]], on: again.connect()), equals: "+PONG\r\n")
         again.advance(milliseconds: 2000)
         let client = again.connect()
         var reply = again.run([["STRLEN", "{b}0"]], on: client)
         again.advance(milliseconds: 200)
         reply += again.takeReceived(client.id)
         let reason = "can't begin its log: No space left on device"
-        #expect(
-            reply
-                == (reservedByteCount > 0
-                    ? ":2000\r\n" : "-LOADING the node has just started, and \(reason)\r\n"))
+        expect(
+            reply,
+            equals: (reservedByteCount > 0
+                ? ":2000\r\n" : "-LOADING the node has just started, and \(reason)\r\n"))
         let isReported = again.homePosts.contains { message in
             guard case .groupStatus(let reports) = message else { return false }
             return reports.contains { $0.hindrance == .noRoom }
         }
-        #expect(isReported, "or others would take the node for ready")
+        expect(isReported, "or others would take the node for ready")
         again.isDiskFull = false
         again.advance(milliseconds: 2000)
-        #expect(again.run([["STRLEN", "{b}\(count - 1)"]], on: again.connect()) == ":2000\r\n")
+        expect(
+            again.run([["STRLEN", "{b}\(count - 1)"]], on: again.connect()), equals: ":2000\r\n")
     }
 
     @Test("what was taken in before is answered: done, unknown, or not done") func fates() throws {
@@ -118,26 +120,26 @@ import Testing
         let large = String(repeating: "w", count: 70_000)
         rig.folders[0].reservedByteCount = 0
         rig.isDiskSlow = true
-        #expect(rig.run([["SET", "{b}1", "done"], ["GET", "{b}1"]], on: client) == "")
+        expect(rig.run([["SET", "{b}1", "done"], ["GET", "{b}1"]], on: client), equals: "")
         // An entry that needs a file of its own, and one that waits for it.
         rig.finishDiskRequest()
-        #expect(rig.takeReceived(client.id) == "+OK\r\n$4\r\ndone\r\n")
-        #expect(rig.run([["SET", "{b}2", large]], on: client) == "")
-        #expect(rig.run([["SET", "{b}3", "open"], ["GET", "{b}3"]], on: client) == "")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n$4\r\ndone\r\n")
+        expect(rig.run([["SET", "{b}2", large]], on: client), equals: "")
+        expect(rig.run([["SET", "{b}3", "open"], ["GET", "{b}3"]], on: client), equals: "")
         rig.isDiskFull = true
         rig.isDiskSlow = false
         rig.finishDisk()
         rig.advance(milliseconds: 4000)
-        #expect(rig.takeReceived(client.id) == "")
+        expect(rig.takeReceived(client.id), equals: "")
         rig.advance(milliseconds: 2000)
         let replies = rig.takeReceived(client.id)
-        #expect(replies.hasPrefix("-UNCERTAIN "))
-        #expect(replies.split(separator: "\r\n").dropFirst().allSatisfy { isRefused(String($0)) })
-        #expect(replies.split(separator: "\r\n").count == 3)
+        expect(replies.hasPrefix("-UNCERTAIN "))
+        expect(replies.split(separator: "\r\n").dropFirst().allSatisfy { isRefused(String($0)) })
+        expect(replies.split(separator: "\r\n").count, equals: 3)
         rig.isDiskFull = false
         rig.advance(milliseconds: 300)
         let reads = [["STRLEN", "{b}2"], ["EXISTS", "{b}3"]]
-        #expect(rig.run(reads, on: client) == ":70000\r\n:0\r\n")
+        expect(rig.run(reads, on: client), equals: ":70000\r\n:0\r\n")
     }
 
     @Test("a snapshot that has no room is given up, and taken when there is some")
@@ -158,19 +160,20 @@ import Testing
         // Where a file system can't set room aside.
         rig.folders[0].reservedByteCount = 0
         for number in 0..<10 {
-            #expect(rig.run([["SET", "{b}\(number)", Self.value]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}\(number)", Self.value]], on: client), equals: "+OK\r\n")
         }
         rig.advance(milliseconds: 3000)
-        #expect(rig.counters().snapshotsTaken == before)
-        #expect(rig.folders[0].contents.keys.allSatisfy { !$0.name.hasSuffix(".part") })
-        #expect(rig.run([["SET", "{b}1", "after"]], on: client) == "+OK\r\n", "the log has room")
+        expect(rig.counters().snapshotsTaken, equals: before)
+        expect(rig.folders[0].contents.keys.allSatisfy { !$0.name.hasSuffix(".part") })
+        expect(
+            rig.run([["SET", "{b}1", "after"]], on: client), equals: "+OK\r\n", "the log has room")
         rig.isDiskFull = false
         rig.advance(milliseconds: 1500)
-        #expect(rig.counters().snapshotsTaken > before)
+        expect(rig.counters().snapshotsTaken, above: before)
         let hash = rig.stateHash(of: 1)
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 2000)
-        #expect(again.stateHash(of: 1) == hash)
+        expect(again.stateHash(of: 1), equals: hash)
     }
 
     /// A node alone that has written four segments, and has no room since.
@@ -179,7 +182,8 @@ import Testing
         rig.found()
         let client = rig.connect()
         for number in 0..<130 {
-            #expect(rig.run([["SET", "{b}\(number % 9)", Self.value]], on: client) == "+OK\r\n")
+            expect(
+                rig.run([["SET", "{b}\(number % 9)", Self.value]], on: client), equals: "+OK\r\n")
         }
         rig.advance(milliseconds: 2000)
         rig.isDiskFull = true
@@ -195,23 +199,23 @@ import Testing
         (0..<count).count { number in
             rig.advance(milliseconds: 20)
             let reply = rig.run([["SET", "{b}\(number % 9)", Self.value]], on: client)
-            #expect(reply == "+OK\r\n" || isRefused(reply))
+            expect(reply == "+OK\r\n" || isRefused(reply))
             return reply == "+OK\r\n"
         }
     }
 
     @Test("leave room for snapshots, which make room for the log") func reserve() throws {
         let (rig, client) = try longFull()
-        #expect(rig.folders[0].reservedByteCount > 20_000)
-        #expect(rig.counters().snapshotsTaken == 0)
+        expect(rig.folders[0].reservedByteCount, above: 20_000)
+        expect(rig.counters().snapshotsTaken, equals: 0)
         // Many times what there is in segments.
-        #expect(write(rig, on: client, count: 500) > 450)
-        #expect(rig.counters().snapshotsTaken > 3)
-        #expect(rig.folders[0].contents.keys.count < 12, "\(rig.folders[0].contents.keys)")
+        expect(write(rig, on: client, count: 500), above: 450)
+        expect(rig.counters().snapshotsTaken, above: 3)
+        expect(rig.folders[0].contents.keys.count, below: 12, "\(rig.folders[0].contents.keys)")
         let hash = rig.stateHash(of: 1)
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 2000)
-        #expect(again.stateHash(of: 1) == hash)
+        expect(again.stateHash(of: 1), equals: hash)
     }
 
     @Test("a batch that no segment has room for gets one of its size from what is kept")
@@ -223,11 +227,11 @@ import Testing
             rig.advance(milliseconds: 2000)
         }
         _ = rig.takeReceived(client.id)
-        #expect(rig.run([["STRLEN", "{b}large"]], on: client) == ":40003\r\n")
-        #expect(rig.counters().snapshotsTaken > 0)
+        expect(rig.run([["STRLEN", "{b}large"]], on: client), equals: ":40003\r\n")
+        expect(rig.counters().snapshotsTaken, above: 0)
         for _ in 0..<20 {
             rig.advance(milliseconds: 3000)
-            #expect(write(rig, on: client, count: 5) > 0, "an only segment gets free, too")
+            expect(write(rig, on: client, count: 5), above: 0, "an only segment gets free, too")
         }
     }
 
@@ -236,14 +240,14 @@ import Testing
         let (rig, client) = try longFull()
         let kept = rig.folders[0].reservedByteCount
         rig.folders[0].reservedByteCount = 0
-        #expect(write(rig, on: client, count: 300) < 40)
-        #expect(rig.counters().snapshotsTaken == 0)
+        expect(write(rig, on: client, count: 300), below: 40)
+        expect(rig.counters().snapshotsTaken, equals: 0)
         rig.isDiskFull = false
         rig.advance(milliseconds: 12_000)
-        #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
-        #expect(rig.folders[0].reservedByteCount >= kept / 2)
+        expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
+        expect(rig.folders[0].reservedByteCount, atLeast: kept / 2)
         let info = rig.run([["INFO", "persistence"]], on: client)
-        #expect(info.contains("martlet_snapshots_reserve:\(rig.folders[0].reservedByteCount)\r\n"))
+        expect(info.contains("martlet_snapshots_reserve:\(rig.folders[0].reservedByteCount)\r\n"))
     }
 
     // MARK: A node among others
@@ -274,20 +278,20 @@ import Testing
         _ = fill(rig, on: client)
         rig.advance(milliseconds: 50)
         _ = rig.take(client)
-        let next = try #require(rig.leader(of: 1))
-        #expect(next != 0)
-        #expect(rig.run([["SET", "{b}", "x"]], on: client).hasPrefix("-MOVED "))
-        #expect(rig.run([["SET", "{b}", "x"]], on: rig.connect(next)) == "+OK\r\n")
-        #expect(rig.log(0).contains { $0.contains("the disk is full: make a segment: No space") })
+        let next = try require(rig.leader(of: 1))
+        expect(next, differsFrom: 0)
+        expect(rig.run([["SET", "{b}", "x"]], on: client).hasPrefix("-MOVED "))
+        expect(rig.run([["SET", "{b}", "x"]], on: rig.connect(next)), equals: "+OK\r\n")
+        expect(rig.log(0).contains { $0.contains("the disk is full: make a segment: No space") })
         // The next leader is not the full node.
         rig.crash(next)
         rig.advance(milliseconds: 3000)
-        #expect(rig.leader(of: 1) == 3 - next)
+        expect(rig.leader(of: 1), equals: 3 - next)
         rig.setDisk(of: 0)
         rig.advance(milliseconds: 500)
         rig.lead(0)
-        #expect(rig.leader(of: 1) == 0)
-        #expect(rig.run([["GET", "{b}"]], on: rig.connect(0)) == "$1\r\nx\r\n")
+        expect(rig.leader(of: 1), equals: 0)
+        expect(rig.run([["GET", "{b}"]], on: rig.connect(0)), equals: "$1\r\nx\r\n")
     }
 
     @Test("keep a follower from acknowledging, and it catches up when there is room")
@@ -296,17 +300,17 @@ import Testing
         rig.readsLog = { _ in nil }
         rig.setDisk(of: 2, isFull: true)
         let client = rig.connect(0)
-        #expect(fill(rig, on: client, limit: 150) == "+OK\r\n")
+        expect(fill(rig, on: client, limit: 150), equals: "+OK\r\n")
         // Soon it has made room by snapshots.
         rig.advance(milliseconds: 100)
-        let behind = try #require(rig.matchIndex(of: 2))
-        let last = try #require(rig.matchIndex(of: 1))
-        #expect(last - behind > 100)
-        #expect(rig.inspect(2)?.term == rig.inspect(0)?.term)
+        let behind = try require(rig.matchIndex(of: 2))
+        let last = try require(rig.matchIndex(of: 1))
+        expect(last - behind, above: 100)
+        expect(rig.inspect(2)?.term, equals: rig.inspect(0)?.term)
         rig.setDisk(of: 2)
         rig.advance(milliseconds: 6000)
-        #expect(rig.matchIndex(of: 2) == rig.matchIndex(of: 1))
-        #expect(rig.stateHash(2) == rig.stateHash(0))
+        expect(rig.matchIndex(of: 2), equals: rig.matchIndex(of: 1))
+        expect(rig.stateHash(2), equals: rig.stateHash(0))
     }
 
     @Test("of a majority make the leader refuse writes, though it has room itself")
@@ -320,12 +324,12 @@ import Testing
             reply = rig.run([["SET", "{b}\(count)", Self.value]], on: client)
             rig.advance(milliseconds: 60)
         }
-        #expect(isRefused(reply))
-        #expect(rig.leader(of: 1) == 0)
-        #expect(rig.run([["STRLEN", "{b}0"]], on: client) == ":2000\r\n")
+        expect(isRefused(reply))
+        expect(rig.leader(of: 1), equals: 0)
+        expect(rig.run([["STRLEN", "{b}0"]], on: client), equals: ":2000\r\n")
         rig.setDisk(of: 1)
         rig.advance(milliseconds: 500)
-        #expect(rig.run([["SET", "{b}", "x"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
     }
 
     @Test("everywhere leave a cluster that can be read, with a new leader when one dies")
@@ -339,19 +343,19 @@ import Testing
         _ = fill(rig, on: client)
         rig.advance(milliseconds: 2000)
         _ = rig.take(client)
-        let leader = try #require(rig.leader(of: 1))
+        let leader = try require(rig.leader(of: 1))
         let reader = rig.connect(leader)
-        #expect(isRefused(rig.run([["SET", "{b}", "x"]], on: reader)))
-        #expect(rig.run([["STRLEN", "{b}0"]], on: reader) == ":2000\r\n")
+        expect(isRefused(rig.run([["SET", "{b}", "x"]], on: reader)))
+        expect(rig.run([["STRLEN", "{b}0"]], on: reader), equals: ":2000\r\n")
         rig.crash(leader)
         rig.advance(milliseconds: 6000)
-        let next = try #require(rig.leader(of: 1))
-        #expect(next != leader)
-        #expect(rig.run([["STRLEN", "{b}0"]], on: rig.connect(next)) == ":2000\r\n")
-        #expect(isRefused(rig.run([["SET", "{b}", "x"]], on: rig.connect(next))))
+        let next = try require(rig.leader(of: 1))
+        expect(next, differsFrom: leader)
+        expect(rig.run([["STRLEN", "{b}0"]], on: rig.connect(next)), equals: ":2000\r\n")
+        expect(isRefused(rig.run([["SET", "{b}", "x"]], on: rig.connect(next))))
         for node in 0..<3 { rig.setDisk(of: node) }
         rig.advance(milliseconds: 1000)
-        let last = try #require(rig.leader(of: 1))
-        #expect(rig.run([["SET", "{b}", "x"]], on: rig.connect(last)) == "+OK\r\n")
+        let last = try require(rig.leader(of: 1))
+        expect(rig.run([["SET", "{b}", "x"]], on: rig.connect(last)), equals: "+OK\r\n")
     }
 }

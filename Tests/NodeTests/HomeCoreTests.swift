@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Gossip
 import Node
 import Primitives
@@ -20,19 +21,21 @@ import Topology
         }
         world.run(milliseconds: 15_000)
         for index in 0..<3 {
-            let status = try #require(world.status(index))
-            #expect(status.isFormed && status.shards.count == 16)
-            #expect(status.obstacle == nil && status.warnings.isEmpty)
-            #expect(status.nodes.count == 3)
-            #expect(status.nodes.allSatisfy { $0.health == .alive && $0.role == .voter })
-            #expect(status.shards.allSatisfy { $0.leader != nil && $0.replicas.count == 3 })
-            #expect(status.shards.allSatisfy { $0.replicas.allSatisfy { $0.lag == 0 } })
-            #expect(status.directory?.leader == world.groups[.directory]?.leader?.node)
-            #expect(world.machines[index].clusterSeen == status.clusterID)
-            #expect(world.machines[index].links.count == 2)
+            let status = try require(world.status(index))
+            expect(status.isFormed && status.shards.count == 16)
+            expect(status.obstacle == nil && status.warnings.isEmpty)
+            expect(status.nodes.count, equals: 3)
+            expect(status.nodes.allSatisfy { $0.health == .alive && $0.role == .voter })
+            expect(status.shards.allSatisfy { $0.leader != nil && $0.replicas.count == 3 })
+            expect(status.shards.allSatisfy { $0.replicas.allSatisfy { $0.lag == 0 } })
+            expect(status.directory?.leader, equals: world.groups[.directory]?.leader?.node)
+            expect(world.machines[index].clusterSeen, equals: status.clusterID)
+            expect(world.machines[index].links.count, equals: 2)
         }
-        #expect(world.log.count { if case .createShards = $0.command { true } else { false } } < 3)
-        #expect(world.leaderCounts.sorted() == [5, 5, 6])
+        expect(
+            world.log.count { if case .createShards = $0.command { true } else { false } }, below: 3
+        )
+        expect(world.leaderCounts.sorted(), equals: [5, 5, 6])
     }
 
     @Test("serves within three seconds of the start of the last seed", arguments: 0..<8)
@@ -41,8 +44,8 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 3000)
         for index in 0..<3 {
-            let status = try #require(world.status(index))
-            #expect(status.isFormed && status.shards.allSatisfy { $0.leader != nil })
+            let status = try require(world.status(index))
+            expect(status.isFormed && status.shards.allSatisfy { $0.leader != nil })
         }
     }
 
@@ -52,12 +55,12 @@ import Topology
         world.adjust(0) { $0.seeds = [] }
         try world.start(0)
         world.run(milliseconds: 2000)
-        let status = try #require(world.status(0))
-        #expect(status.isFormed && status.founderCount == 1)
-        #expect(status.shards.allSatisfy { $0.leader == status.node && $0.replicas.count == 1 })
-        #expect(
+        let status = try require(world.status(0))
+        expect(status.isFormed && status.founderCount == 1)
+        expect(status.shards.allSatisfy { $0.leader == status.node && $0.replicas.count == 1 })
+        expect(
             status.warnings.count == 1 && world.machines[0].warnings == status.warnings.map(\.text))
-        #expect(status.warnings[0].code == .noFaultTolerance)
+        expect(status.warnings[0].code, equals: .noFaultTolerance)
     }
 
     @Test("lets a node outside the list join as a learner of the directory", arguments: 0..<6)
@@ -66,17 +69,17 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 15_000)
         for index in world.machines.indices {
-            let status = try #require(world.status(index))
-            #expect(status.clusterID == world.status(0)?.clusterID)
-            #expect(status.nodes.count == 5 && status.isFormed)
-            #expect(status.nodes.count { $0.role == .learner } == 2)
-            #expect(status.shards.allSatisfy { $0.leader != nil })
+            let status = try require(world.status(index))
+            expect(status.clusterID, equals: world.status(0)?.clusterID)
+            expect(status.nodes.count == 5 && status.isFormed)
+            expect(status.nodes.count { $0.role == .learner }, equals: 2)
+            expect(status.shards.allSatisfy { $0.leader != nil })
         }
         let extras = [3, 4].compactMap { world.node($0) }
-        #expect(
-            world.groups[.directory]?.configuration.learners.map(\.node).sorted()
-                == extras.sorted())
-        #expect(Set(world.machines.compactMap(\.replica)).count == 5)
+        expect(
+            world.groups[.directory]?.configuration.learners.map(\.node).sorted(),
+            equals: extras.sorted())
+        expect(Set(world.machines.compactMap(\.replica)).count, equals: 5)
     }
 
     @Test("moves leaders off a dead node's survivors, and back when it returns", arguments: 0..<8)
@@ -84,24 +87,24 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: seed)
         try world.startAll()
         world.run(milliseconds: 15_000)
-        #expect(world.leaderCounts.sorted() == [5, 5, 6])
+        expect(world.leaderCounts.sorted(), equals: [5, 5, 6])
         let victim = Int(seed % 3)
-        let dead = try #require(world.node(victim))
+        let dead = try require(world.node(victim))
         world.kill(victim)
         world.run(milliseconds: 15_000)
-        #expect(world.leaderCounts == [8, 8])
+        expect(world.leaderCounts, equals: [8, 8])
         let health = world.status((victim + 1) % 3)?.nodes.map(\.health)
-        #expect(health?.count { $0 == .dead } == 1)
+        expect(health?.count { $0 == .dead }, equals: 1)
         let other = world.machines[(victim + 1) % 3]
-        #expect(other.absentNodes == [dead])
-        #expect(other.isolations.isEmpty, "an election sends no client away")
+        expect(other.absentNodes, equals: [dead])
+        expect(other.isolations.isEmpty, "an election sends no client away")
         try world.start(victim)
         world.run(milliseconds: 20_000)
-        #expect(world.machines.allSatisfy { $0.absentNodes.isEmpty })
-        #expect(world.leaderCounts.sorted() == [5, 5, 6])
+        expect(world.machines.allSatisfy { $0.absentNodes.isEmpty })
+        expect(world.leaderCounts.sorted(), equals: [5, 5, 6])
         let count = world.transferCount
         world.run(milliseconds: 20_000)
-        #expect(world.transferCount == count)
+        expect(world.transferCount, equals: count)
     }
 
     @Test("says which of its replicas are behind, until they have caught up")
@@ -109,24 +112,24 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 5)
         try world.startAll()
         world.run(milliseconds: 15_000)
-        #expect(world.status(0)?.behind == [])
+        expect(world.status(0)?.behind, equals: [])
         world.kill(0)
         world.adjust(0) { $0.unappliedCount = 3 }
         world.run(milliseconds: 3000)
         try world.start(0)
         world.run(milliseconds: 10_000)
-        let status = try #require(world.status(0))
-        #expect(status.behind.count == 17 && status.behind.allSatisfy { $0.entryCount == 3 })
-        #expect(world.status(1)?.behind == [])
+        let status = try require(world.status(0))
+        expect(status.behind.count == 17 && status.behind.allSatisfy { $0.entryCount == 3 })
+        expect(world.status(1)?.behind, equals: [])
         world.adjust(0) { $0.unappliedCount = 0 }
         world.run(milliseconds: 2500)
-        #expect(world.status(0)?.behind == [])
+        expect(world.status(0)?.behind, equals: [])
         // One that falls behind later counts only after a while.
         world.adjust(0) { $0.unappliedCount = 3 }
         world.run(milliseconds: 2000)
-        #expect(world.status(0)?.behind == [])
+        expect(world.status(0)?.behind, equals: [])
         world.run(milliseconds: 6000)
-        #expect(world.status(0)?.behind.count == 17)
+        expect(world.status(0)?.behind.count, equals: 17)
     }
 
     @Test("lets a node take another's place, whoever dies meanwhile", arguments: 0..<8)
@@ -145,20 +148,20 @@ import Topology
         try world.start(3)
         world.run(milliseconds: 8000)
         let victim = Int(seed % 3)
-        let old = try #require(world.node(victim))
-        let new = try #require(world.node(3))
+        let old = try require(world.node(victim))
+        let new = try require(world.node(3))
         // Half of the time it is dead already.
         if seed % 2 == 0 { world.kill(victim) }
         world.run(milliseconds: 8000)
-        #expect(world.request(.forget(old), of: 3)?.contains("replicas of 16 shards") == true)
+        expect(world.request(.forget(old), of: 3)?.contains("replicas of 16 shards"), equals: true)
         if seed % 2 == 0 {
             let objection = world.request(.replace(new, by: old), of: 3)
-            #expect(objection?.contains("The first argument is the node to remove") == true)
+            expect(objection?.contains("The first argument is the node to remove"), equals: true)
         }
-        #expect(world.request(.replace(old, by: new), of: 3) == nil)
+        expectNil(world.request(.replace(old, by: new), of: 3))
         world.run(milliseconds: 2000)
-        let status = try #require(world.status(3))
-        #expect(status.departures.map(\.node) == [old])
+        let status = try require(world.status(3))
+        expect(status.departures.map(\.node), equals: [old])
         // The coordinator dies; another one goes on.
         let others = (0..<3).filter { $0 != victim }
         let coordinator = others.first { world.node($0) == status.directory?.leader }
@@ -169,20 +172,20 @@ import Topology
         }
         world.run(milliseconds: 40_000)
         for index in others + [3] {
-            let status = try #require(world.status(index))
-            #expect(status.departures.isEmpty)
-            #expect(!status.shards.contains { $0.replicas.contains { $0.member.node == old } })
-            #expect(status.shards.allSatisfy { $0.replicas.count == 3 && $0.leader != nil })
-            #expect(status.directory?.replicas.contains { $0.member.node == old } == false)
+            let status = try require(world.status(index))
+            expect(status.departures.isEmpty)
+            expect(!status.shards.contains { $0.replicas.contains { $0.member.node == old } })
+            expect(status.shards.allSatisfy { $0.replicas.count == 3 && $0.leader != nil })
+            expect(status.directory?.replicas.contains { $0.member.node == old }, equals: false)
         }
         let voters = world.groups[.directory]?.configuration.voters.map(\.node)
-        #expect(voters?.contains(new) == true && voters?.count == 3)
+        expect(voters?.contains(new) == true && voters?.count == 3)
         if seed % 2 == 1 {
             guard case .unusable(let text)? = world.machines[victim].stop else {
                 Issue.record("the node that was replaced goes on")
                 return
             }
-            #expect(text.contains(StopReason.removalCode))
+            expect(text.contains(StopReason.removalCode))
         }
     }
 
@@ -193,8 +196,8 @@ import Topology
         world.run(milliseconds: 8000)
         try world.start(3)
         world.run(milliseconds: 8000)
-        let (old, new) = (try #require(world.node(2)), try #require(world.node(3)))
-        #expect(world.request(.replace(old, by: new), of: 0) == nil)
+        let (old, new) = (try require(world.node(2)), try require(world.node(3)))
+        expectNil(world.request(.replace(old, by: new), of: 0))
         var changeCount = 0
         var known = world.groups
         let begin = world.millisecond
@@ -210,18 +213,18 @@ import Topology
             // A tick, and the way of a frame.
             world.run(milliseconds: 100)
             for index in [0, 1, 3] {
-                let shards = try #require(world.status(index)?.shards)
+                let shards = try require(world.status(index)?.shards)
                 for place in changed {
                     let members = known.values[place].configuration.members
                     let shard = shards.first { $0.id == known.keys[place] }
-                    #expect(shard?.replicas.map(\.member) == members)
+                    expect(shard?.replicas.map(\.member), equals: members)
                 }
             }
             known = world.groups
         }
-        #expect(changeCount == 16)
+        expect(changeCount, equals: 16)
         // Far less than a second for each shard.
-        #expect(world.millisecond - begin < 12_000)
+        expect(world.millisecond - begin, below: 12_000)
     }
 
     @Test("forgets a dead node without shards", arguments: 0..<3) func forgetting(seed: UInt64)
@@ -232,15 +235,16 @@ import Topology
         world.run(milliseconds: 8000)
         try world.start(3)
         world.run(milliseconds: 8000)
-        let old = try #require(world.node(3))
+        let old = try require(world.node(3))
         world.kill(3)
         world.run(milliseconds: 5000)
-        #expect(world.request(.forget(NodeID(77)), of: 0)?.contains("is not registered") == true)
-        #expect(world.request(.forget(old), of: Int(seed)) == nil)
+        expect(
+            world.request(.forget(NodeID(77)), of: 0)?.contains("is not registered"), equals: true)
+        expectNil(world.request(.forget(old), of: Int(seed)))
         world.run(milliseconds: 5000)
-        let status = try #require(world.status(0))
-        #expect(!status.nodes.contains { $0.id == old && $0.role != .joining })
-        #expect(world.machines[0].directory.removedNodes == [old])
+        let status = try require(world.status(0))
+        expect(!status.nodes.contains { $0.id == old && $0.role != .joining })
+        expect(world.machines[0].directory.removedNodes, equals: [old])
     }
 
     @Test("has quarantined replicas copied again under other ids", arguments: 0..<4)
@@ -249,30 +253,30 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 15_000)
         let leader = world.groups[.directory]?.leader?.node
-        let index = try #require((0..<3).first { world.node($0) != leader })
-        let node = try #require(world.node(index))
-        let shard = try #require(world.machines[index].directory.shards.values.first)
-        let lost = try #require(shard.replica(on: node))
+        let index = try require((0..<3).first { world.node($0) != leader })
+        let node = try require(world.node(index))
+        let shard = try require(world.machines[index].directory.shards.values.first)
+        let lost = try require(shard.replica(on: node))
         let reason = "segment-1, 8 bytes at offset 512: rotten"
         world.quarantine(
             index, QuarantinedReplica(group: shard.id, replica: lost, reason: reason))
         world.run(milliseconds: 1200)
-        let other = try #require(world.status((index + 1) % 3))
-        #expect(other.quarantines.map(\.node) == [node])
-        #expect(other.quarantines.map(\.replica.reason) == [reason])
+        let other = try require(world.status((index + 1) % 3))
+        expect(other.quarantines.map(\.node), equals: [node])
+        expect(other.quarantines.map(\.replica.reason), equals: [reason])
         world.run(milliseconds: 4000)
         world.quarantine(index, nil)
         world.run(milliseconds: 5000)
-        let record = try #require(world.machines[index].directory.shards[shard.id])
-        #expect(!record.isMoving && !record.names(lost))
-        #expect(try #require(record.replica(on: node)) > lost)
-        #expect(world.status((index + 1) % 3)?.quarantines.isEmpty == true)
+        let record = try require(world.machines[index].directory.shards[shard.id])
+        expect(!record.isMoving && !record.names(lost))
+        try expect(require(record.replica(on: node)), above: lost)
+        expect(world.status((index + 1) % 3)?.quarantines.isEmpty, equals: true)
 
-        let own = try #require(world.machines[index].directory.nodes[node]?.directoryReplica)
+        let own = try require(world.machines[index].directory.nodes[node]?.directoryReplica)
         world.quarantine(
             index, QuarantinedReplica(group: .directory, replica: own, reason: reason))
         world.run(milliseconds: 4000)
-        #expect(try #require(world.machines[index].replica) > own)
+        try expect(require(world.machines[index].replica), above: own)
     }
 
     @Test("says of every node how full its memory is, and when writes are refused for it")
@@ -301,39 +305,39 @@ import Topology
             }
         }
         use(80)
-        #expect(warnings() == [])
-        #expect(world.status(0)?.nodes.first { $0.id == world.node(1) }?.memory?.percent == 80)
+        expect(warnings(), equals: [])
+        expect(world.status(0)?.nodes.first { $0.id == world.node(1) }?.memory?.percent, equals: 80)
         // A write may need more than what is left.
         use(80, isRefusing: true)
-        #expect(
+        expect(
             warnings().count == 3 && warnings()[0].hasSuffix("uses 80 % of the limit [memory-full]")
         )
-        #expect(
-            world.status(0)?.warnings[0].text.contains("writes that did not fit") == true)
+        expect(
+            world.status(0)?.warnings[0].text.contains("writes that did not fit"), equals: true)
         use(93)
-        #expect(
+        expect(
             warnings().count == 3 && warnings()[0].hasSuffix("uses 93 % of the limit [memory-low]"))
         use(98)
-        #expect(warnings().allSatisfy { $0.hasSuffix("uses 98 % of the limit [memory-low]") })
+        expect(warnings().allSatisfy { $0.hasSuffix("uses 98 % of the limit [memory-low]") })
         use(98, isRefusing: true)
-        #expect(
+        expect(
             warnings().count == 3
                 && warnings()[2].hasSuffix("writes that need more are refused [memory-full]"))
         use(120)
-        #expect(
+        expect(
             warnings().count == 3
                 && warnings()[0].hasSuffix("writes that need more are refused [memory-full]"))
         use(50)
-        #expect(warnings() == [])
+        expect(warnings(), equals: [])
         for other in [0, 2] {
-            let node = try #require(world.node(other))
+            let node = try require(world.node(other))
             world.act(on: 1) { $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
         }
         // A full cache is well, until little of it can be evicted.
         use(101, obtainable: 60)
-        #expect(warnings() == [])
+        expect(warnings(), equals: [])
         use(100, obtainable: 5)
-        #expect(
+        expect(
             warnings().count == 3 && warnings()[0].hasSuffix("uses 100 % of the limit [memory-low]")
         )
     }
@@ -342,14 +346,14 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 5)
         try world.startAll()
         world.run(milliseconds: 15_000)
-        #expect(world.machines[1].home?.core.isDrained == false)
+        expect(world.machines[1].home?.core.isDrained, equals: false)
         world.drain(1)
         world.run(milliseconds: 3000)
-        #expect(world.machines[1].home?.core.isDrained == true)
-        #expect(world.leaderCounts[1] == 0 && world.leaderCounts.reduce(0, +) == 16)
-        #expect(world.groups[.directory]?.leader?.node != world.node(1))
+        expect(world.machines[1].home?.core.isDrained, equals: true)
+        expect(world.leaderCounts[1] == 0 && world.leaderCounts.reduce(0, +) == 16)
+        expect(world.groups[.directory]?.leader?.node, differsFrom: world.node(1))
         let health = world.status(0)?.nodes.first { $0.id == world.node(1) }?.health
-        #expect(health == .left)
+        expect(health, equals: .left)
     }
 
     @Test(
@@ -362,8 +366,8 @@ import Topology
         for index in order + order + order {
             world.drain(index)
             world.run(milliseconds: 1000)
-            #expect(world.leaderCounts[index] == 0)
-            #expect(!world.leaderCounts.contains(16), "\(world.leaderCounts)")
+            expect(world.leaderCounts[index], equals: 0)
+            expect(!world.leaderCounts.contains(16), "\(world.leaderCounts)")
             world.kill(index)
             try world.start(index)
             world.run(milliseconds: 1500)
@@ -376,11 +380,11 @@ import Topology
         world.run(milliseconds: 15_000)
         world.drain(0)
         world.run(milliseconds: 1000)
-        #expect(world.leaderCounts[0] == 0 && world.leaderCounts[1] > 0)
+        expect(world.leaderCounts[0] == 0 && world.leaderCounts[1] > 0)
         world.drain(1)
         // Before the first one would hand them over again.
         world.run(milliseconds: 10)
-        #expect(world.leaderCounts[0] == 0 && world.leaderCounts[1] == 0, "\(world.leaderCounts)")
+        expect(world.leaderCounts[0] == 0 && world.leaderCounts[1] == 0, "\(world.leaderCounts)")
     }
 
     @Test("gives nobody a vote on the directory who has acknowledged nothing of it")
@@ -390,16 +394,16 @@ import Topology
         world.run(milliseconds: 8000)
         try world.start(3)
         world.run(milliseconds: 8000)
-        let (old, new) = (try #require(world.node(2)), try #require(world.node(3)))
+        let (old, new) = (try require(world.node(2)), try require(world.node(3)))
         world.adjust(3) { $0.acknowledges = false }
         world.run(milliseconds: 2000)
-        #expect(world.request(.replace(old, by: new), of: 0) == nil)
+        expectNil(world.request(.replace(old, by: new), of: 0))
         func voters() -> [NodeID]? { world.groups[.directory]?.configuration.voters.map(\.node) }
         world.run(milliseconds: 20_000)
-        #expect(voters()?.contains(new) == false && voters()?.count == 3)
+        expect(voters()?.contains(new) == false && voters()?.count == 3)
         world.adjust(3) { $0.acknowledges = true }
         world.run(milliseconds: 20_000)
-        #expect(voters()?.contains(new) == true && voters()?.count == 3)
+        expect(voters()?.contains(new) == true && voters()?.count == 3)
     }
 
     @Test("gives a node with a full or hung disk nothing to lead, and says so")
@@ -413,17 +417,17 @@ import Topology
         let before = world.leaderCounts[0]
         world.drain(1)
         world.run(milliseconds: 10_000)
-        #expect(world.leaderCounts[0] <= before, "\(world.leaderCounts)")
-        #expect(world.leaderCounts.reduce(0, +) == 16)
+        expect(world.leaderCounts[0], atMost: before, "\(world.leaderCounts)")
+        expect(world.leaderCounts.reduce(0, +), equals: 16)
         for asked in [0, 2] {
             let disks = world.status(asked)?.nodes.map { $0.id == world.node(0) ? $0.disk : .none }
-            #expect(disks?.count { $0 == .noRoom } == 1, "as node \(asked) sees it")
+            expect(disks?.count { $0 == .noRoom }, equals: 1, "as node \(asked) sees it")
         }
         let count = world.leaderCounts[0]
         world.adjust(0) { $0.hindrance = .none }
         world.run(milliseconds: 20_000)
-        #expect(world.leaderCounts[0] > count, "\(world.leaderCounts)")
-        #expect(world.status(2)?.nodes.allSatisfy { $0.disk == .none } == true)
+        expect(world.leaderCounts[0], above: count, "\(world.leaderCounts)")
+        expect(world.status(2)?.nodes.allSatisfy { $0.disk == .none }, equals: true)
     }
 
     @Test(
@@ -434,30 +438,30 @@ import Topology
         world.delayMilliseconds = 1
         try world.startAll()
         world.run(milliseconds: 25_000)
-        #expect(world.leaderCounts.sorted() == [5, 5, 6])
-        #expect(world.status(0)?.warnings == [])
+        expect(world.leaderCounts.sorted(), equals: [5, 5, 6])
+        expect(world.status(0)?.warnings, equals: [])
         let victim = Int(seed % 3)
         world.adjust(victim) { $0.isStuttering = true }
         world.run(milliseconds: 30_000)
-        #expect(world.leaderCounts[victim] == 0)
-        let slow = try #require(world.node(victim))
+        expect(world.leaderCounts[victim], equals: 0)
+        let slow = try require(world.node(victim))
         for index in 0..<3 {
-            let status = try #require(world.status(index))
-            #expect(
+            let status = try require(world.status(index))
+            expect(
                 status.warnings.contains {
                     $0.code == .nodeSlow && $0.text.hasPrefix("node \(slow) is slow: ")
                 })
-            #expect(status.nodes.filter { $0.health == .slow }.map(\.id) == [slow])
-            #expect(
+            expect(status.nodes.filter { $0.health == .slow }.map(\.id), equals: [slow])
+            expect(
                 world.machines[index].warnings.contains { $0.hasPrefix("node \(slow) is slow") })
         }
         let count = world.transferCount
         world.run(milliseconds: 60_000)
-        #expect(world.transferCount == count)
+        expect(world.transferCount, equals: count)
         world.adjust(victim) { $0.isStuttering = false }
         world.run(milliseconds: 60_000)
-        #expect(world.leaderCounts.sorted() == [5, 5, 6])
-        #expect(world.status(0)?.warnings == [])
+        expect(world.leaderCounts.sorted(), equals: [5, 5, 6])
+        expect(world.status(0)?.warnings, equals: [])
     }
 
     @Test("moves nothing where all nodes are equally slow") func allSlow() throws {
@@ -468,8 +472,8 @@ import Topology
         let count = world.transferCount
         for index in 0..<3 { world.adjust(index) { $0.isStuttering = true } }
         world.run(milliseconds: 60_000)
-        #expect(world.transferCount == count)
-        #expect(world.status(0)?.warnings == [])
+        expect(world.transferCount, equals: count)
+        expect(world.status(0)?.warnings, equals: [])
     }
 
     @Test("tells the directory when its addresses change") func newAddresses() throws {
@@ -477,13 +481,13 @@ import Topology
         try world.startAll()
         world.run(milliseconds: 10_000)
         for index in [0, 3] {
-            let node = try #require(world.node(index))
+            let node = try require(world.node(index))
             world.kill(index)
             world.run(milliseconds: 2000)
             try world.start(index, advertisedPort: 7777)
             world.run(milliseconds: 5000)
-            #expect(world.node(index) == node)
-            #expect(world.machines[1].directory.nodes[node]?.cluster.port == 7777)
+            expect(world.node(index), equals: node)
+            expect(world.machines[1].directory.nodes[node]?.cluster.port, equals: 7777)
         }
     }
 
@@ -497,11 +501,11 @@ import Topology
         world.run(milliseconds: 1000)
         try world.startAll()
         world.run(milliseconds: 10_000)
-        #expect(world.machines.indices.map { world.node($0) } == nodes)
+        expect(world.machines.indices.map { world.node($0) }, equals: nodes)
         for index in world.machines.indices {
-            let status = try #require(world.status(index))
-            #expect(status.clusterID == before && status.isFormed)
-            #expect(world.machines[index].links.count == 3)
+            let status = try require(world.status(index))
+            expect(status.clusterID == before && status.isFormed)
+            expect(world.machines[index].links.count, equals: 3)
         }
     }
 
@@ -517,8 +521,8 @@ import Topology
             Issue.record("the copy runs on: \(String(describing: world.machines[3].stop))")
             return
         }
-        #expect(text.contains("its data directory was cloned"))
-        #expect(world.machines[1].home != nil && world.machines[1].stop == nil)
+        expect(text.contains("its data directory was cloned"))
+        expect(world.machines[1].home != nil && world.machines[1].stop == nil)
     }
 
     @Test("what waits for its cluster names the server with another secret")
@@ -527,8 +531,8 @@ import Topology
         world.adjust(2) { $0.secret = 2 }
         try world.startAll()
         world.run(milliseconds: 6000)
-        let obstacle = try #require(world.status(0)?.obstacle)
-        #expect(obstacle.contains("cluster.secret differs"), "\(obstacle)")
+        let obstacle = try require(world.status(0)?.obstacle)
+        expect(obstacle.contains("cluster.secret differs"), "\(obstacle)")
     }
 
     @Test("counts and drops datagrams of another secret") func secrets() throws {
@@ -536,10 +540,10 @@ import Topology
         world.adjust(3) { $0.secret = 2 }
         try world.startAll()
         world.run(milliseconds: 5000)
-        #expect(world.status(3)?.clusterID == nil)
-        #expect((world.machines[0].home?.core.rejectedDatagramCount ?? 0) > 0)
-        #expect(world.status(0)?.nodes.count == 3)
-        #expect(world.status(3)?.obstacle?.contains("cluster.secret differs") == true)
+        expectNil(world.status(3)?.clusterID)
+        expect((world.machines[0].home?.core.rejectedDatagramCount ?? 0), above: 0)
+        expect(world.status(0)?.nodes.count, equals: 3)
+        expect(world.status(3)?.obstacle?.contains("cluster.secret differs"), equals: true)
     }
 
     @Test("takes the place of a seed that lost its folder by a new node", arguments: 0..<4)
@@ -547,7 +551,7 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: seed)
         try world.startAll()
         world.run(milliseconds: 10_000)
-        let lost = try #require(world.node(2))
+        let lost = try require(world.node(2))
         world.kill(2)
         world.adjust(2) {
             $0.file = nil
@@ -556,17 +560,17 @@ import Topology
         world.run(milliseconds: 1000)
         try world.start(2)
         world.run(milliseconds: 10_000)
-        let status = try #require(world.status(0))
-        #expect(status.nodes.count == 4)
-        #expect(status.nodes.first { $0.id == world.node(2) }?.role == .learner)
-        #expect(status.nodes.first { $0.id == lost }?.health == .dead)
+        let status = try require(world.status(0))
+        expect(status.nodes.count, equals: 4)
+        expect(status.nodes.first { $0.id == world.node(2) }?.role, equals: .learner)
+        expect(status.nodes.first { $0.id == lost }?.health, equals: .dead)
     }
 
     @Test("survives any frame and datagram") func garbage() throws {
         let world = HomeWorld(seedCount: 1, seed: 3)
         try world.startAll()
         world.run(milliseconds: 1000)
-        let home = try #require(world.machines[0].home)
+        let home = try require(world.machines[0].home)
         var generator = SeededGenerator(seed: 4)
         var sealer = ChecksumSealer(secret: 1)
         let source = Address(host: "elsewhere", port: 1)
@@ -580,7 +584,7 @@ import Topology
                 [kind] + sealer.seal(body, context: [kind]), from: source, now: world.now,
                 into: &effects)
         }
-        #expect(home.core.malformedCount > 3000)
-        #expect(home.core.rejectedDatagramCount == 0)
+        expect(home.core.malformedCount, above: 3000)
+        expect(home.core.rejectedDatagramCount, equals: 0)
     }
 }

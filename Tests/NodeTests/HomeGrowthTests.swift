@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -48,13 +49,13 @@ import Topology
         "three nodes vote on the directory, and five from five on",
         arguments: [(1, 3), (2, 5), (4, 5)])
     func voterCount(extraCount: Int, count: Int) throws {
-        #expect(Self.voters(try Self.grown(by: extraCount)).count == count)
+        expect(Self.voters(try Self.grown(by: extraCount)).count, equals: count)
     }
 
     @Test("the voters lie in different zones")
     func voterZones() throws {
         let voters = Self.voters(try Self.grown(by: 1, zones: ["a", "a", "b", "c"]))
-        #expect(voters.count == 3 && voters.suffix(2) == [2, 3])
+        expect(voters.count == 3 && voters.suffix(2) == [2, 3])
     }
 
     @Test("a node loses its copies and its vote after 15 minutes away, and not before")
@@ -63,11 +64,11 @@ import Topology
         let lost = world.node(0)
         world.kill(0)
         world.run(milliseconds: 890_000)
-        #expect(Self.copyCount(lost, world) > 0)
-        #expect(world.status(1)?.nodes.first { $0.id == lost }?.secondsUntilLost ?? 0 > 5)
+        expect(Self.copyCount(lost, world), above: 0)
+        expect(world.status(1)?.nodes.first { $0.id == lost }?.secondsUntilLost ?? 0, above: 5)
         world.run(milliseconds: 30_000)
-        #expect(Self.copyCount(lost, world) == 0 && Self.voters(world) == [1, 2, 3])
-        #expect(world.machines[1].directory.nodes.count == 4)
+        expect(Self.copyCount(lost, world) == 0 && Self.voters(world) == [1, 2, 3])
+        expect(world.machines[1].directory.nodes.count, equals: 4)
     }
 
     @Test(
@@ -78,11 +79,11 @@ import Topology
         for (lost, count) in [4, 3, 3].enumerated() {
             world.kill(lost)
             world.run(milliseconds: 90_000)
-            #expect(world.groups[.directory]?.configuration.voters.count == count)
+            expect(world.groups[.directory]?.configuration.voters.count, equals: count)
         }
         for index in 0..<3 { try world.start(index) }
         world.run(milliseconds: 30_000)
-        #expect(Self.voters(world).count == 5)
+        expect(Self.voters(world).count, equals: 5)
     }
 
     @Test("a lost voter stays while the others would have no quorum") func quorumOfRest() throws {
@@ -91,7 +92,7 @@ import Topology
         for index in followers[1...2] { world.adjust(index) { $0.acknowledges = false } }
         world.kill(followers[0])
         world.run(milliseconds: 90_000)
-        #expect(world.groups[.directory]?.configuration.voters.count == 5)
+        expect(world.groups[.directory]?.configuration.voters.count, equals: 5)
     }
 
     @Test("time without a leader of the directory doesn't count as absence")
@@ -102,7 +103,7 @@ import Topology
         world.run(milliseconds: 200_000)
         try world.start(1)
         world.run(milliseconds: 30_000)
-        #expect(Self.copyCount(late, world) > 0)
+        expect(Self.copyCount(late, world), above: 0)
     }
 
     @Test(
@@ -110,42 +111,42 @@ import Topology
         arguments: 0..<4)
     func removal(seed: UInt64) throws {
         let world = try Self.grown(by: 2, seed: seed)
-        let leaving = try #require(world.node(4))
-        #expect(world.request(.remove(leaving), of: 0) == nil)
+        let leaving = try require(world.node(4))
+        expectNil(world.request(.remove(leaving), of: 0))
         world.run(milliseconds: 2_000)
-        let leader = try #require(
+        let leader = try require(
             world.machines.indices.first {
                 world.node($0) == world.groups[.directory]?.leader?.node
             })
         world.kill(leader)
         world.run(milliseconds: 62_000)
-        #expect(
+        expect(
             Self.copyCount(leaving, world) == 0
                 || world.status(4)?.departures.first?.obstacle != nil)
-        #expect(world.machines[4].end == nil)
+        expectNil(world.machines[4].end)
         try world.start(leader)
         world.run(milliseconds: 20_000)
-        #expect(
+        expect(
             world.machines[4].end?.contains("was removed") == true && world.machines[4].stop == nil)
     }
 
     @Test("a node that works isn't removed while another one is gone")
     func wrongNode() throws {
         let world = try Self.grown(by: 1)
-        let (gone, sound) = (try #require(world.node(3)), try #require(world.node(0)))
+        let (gone, sound) = (try require(world.node(3)), try require(world.node(0)))
         world.kill(3)
         world.run(milliseconds: 15_000)
-        #expect(world.request(.remove(sound), of: 1) != nil)
-        #expect(world.request(.remove(gone), of: 1) == nil)
+        expect(world.request(.remove(sound), of: 1) != nil)
+        expectNil(world.request(.remove(gone), of: 1))
     }
 
     @Test("nothing moves while balancing is off, but what an operator asks for")
     func off() throws {
         let world = try Self.grown(by: 1) { ($0.isBalancing, $0.leaveMilliseconds) = (false, 0) }
-        #expect(Self.copyCount(world.node(3), world) == 0 && world.transferCount == 0)
-        #expect(world.request(.remove(try #require(world.node(0))), of: 1) == nil)
+        expect(Self.copyCount(world.node(3), world) == 0 && world.transferCount == 0)
+        expectNil(world.request(.remove(try require(world.node(0))), of: 1))
         world.run(milliseconds: 15_000)
-        #expect(Self.copyCount(world.node(3), world) == 5 && world.machines[0].end != nil)
+        expect(Self.copyCount(world.node(3), world) == 5 && world.machines[0].end != nil)
     }
 
     @Test(
@@ -153,9 +154,9 @@ import Topology
     )
     func dropping() throws {
         let world = try Self.grown(by: 1) { $0.isBalancing = false }
-        let shard = try #require(world.machines[3].directory.shards.values.first)
+        let shard = try require(world.machines[3].directory.shards.values.first)
         // As after a move that the shard has done, and the directory has taken back.
-        let own = Member(replica: ReplicaID(1), node: try #require(world.node(3)))
+        let own = Member(replica: ReplicaID(1), node: try require(world.node(3)))
         let leader = shard.replicas[0]
         func report(voters: [Member]) {
             func status(of member: Member) -> GroupStatus {
@@ -174,8 +175,8 @@ import Topology
             }
         }
         report(voters: shard.replicas.prefix(2) + [own])
-        #expect(world.machines[3].dropped.isEmpty)
+        expect(world.machines[3].dropped.isEmpty)
         report(voters: shard.replicas)
-        #expect(world.machines[3].dropped == [own.replica])
+        expect(world.machines[3].dropped, equals: [own.replica])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -89,8 +90,8 @@ import Topology
     @Test("have bytes that never change", arguments: messages)
     func golden(message: HomeMessage, bytes: String) throws {
         let encoded = message.encode(for: ApplyLevel.first)
-        #expect(encoded.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() == bytes)
-        #expect(try HomeMessage(decoding: encoded) == message)
+        expect(encoded.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined(), equals: bytes)
+        try expect(HomeMessage(decoding: encoded), equals: message)
     }
 
     @Test("carry round trips") func distances() throws {
@@ -105,14 +106,15 @@ import Topology
         var report = Self.report
         report.level = 7
         let message = HomeMessage.reports([report])
-        #expect(try HomeMessage(decoding: message.encode()) == message)
+        try expect(HomeMessage(decoding: message.encode()), equals: message)
         report.halves = ShardHalves(middle: SlotID(300), areLarge: false, areBusy: true)
         let longer = HomeMessage.reports([Self.report, report])
-        #expect(try HomeMessage(decoding: longer.encode() + [1, 2]) == longer)
-        #expect(HomeMessage.reports([report]).encode(for: ApplyLevel.growth) == message.encode())
-        #expect(
-            try HomeMessage(decoding: message.encode(for: ApplyLevel.first))
-                == .reports([Self.report]))
+        try expect(HomeMessage(decoding: longer.encode() + [1, 2]), equals: longer)
+        expect(
+            HomeMessage.reports([report]).encode(for: ApplyLevel.growth), equals: message.encode())
+        try expect(
+            HomeMessage(decoding: message.encode(for: ApplyLevel.first)),
+            equals: .reports([Self.report]))
     }
 
     @Test("tell of evictions behind all that earlier releases read") func evictions() throws {
@@ -126,8 +128,8 @@ import Topology
             (condition, [188, 2, 0, 0, 0, 0, 0, 0]),
         ]
         for (message, end) in ends {
-            #expect(message.encode() == message.encode(for: ApplyLevel.eviction - 1) + end)
-            #expect(try HomeMessage(decoding: message.encode()) == message)
+            expect(message.encode(), equals: message.encode(for: ApplyLevel.eviction - 1) + end)
+            try expect(HomeMessage(decoding: message.encode()), equals: message)
         }
     }
 
@@ -137,9 +139,9 @@ import Topology
         var warned = plain
         warned.credentials?.warnings = ["a"]
         let message = HomeMessage.activity(warned)
-        #expect(try HomeMessage(decoding: message.encode()) == message)
-        #expect(
-            try HomeMessage(decoding: message.encode(for: ApplyLevel.users)) == .activity(plain))
+        try expect(HomeMessage(decoding: message.encode()), equals: message)
+        try expect(
+            HomeMessage(decoding: message.encode(for: ApplyLevel.users)), equals: .activity(plain))
     }
 
     @Test("carry their optional sections only to peers that can read them") func load() throws {
@@ -149,10 +151,10 @@ import Topology
         loaded.databaseLoad = DatabaseLoad(byteCount: 5 << 30, processorPercent: 93)
         loaded.recoveryWindow = RecoveryWindow(seconds: 13, retentionSeconds: 60, hasShrunk: true)
         let message = HomeMessage.activity(loaded)
-        #expect(try HomeMessage(decoding: message.encode()) == message)
-        #expect(
-            try HomeMessage(decoding: message.encode(for: ApplyLevel.keySamples - 1))
-                == .activity(plain))
+        try expect(HomeMessage(decoding: message.encode()), equals: message)
+        try expect(
+            HomeMessage(decoding: message.encode(for: ApplyLevel.keySamples - 1)),
+            equals: .activity(plain))
     }
 
     @Test("are refused when cut short", arguments: messages)

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Gossip
 import Node
 import Primitives
@@ -10,7 +11,7 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 1)
         try world.start(0)
         world.setParameter("timeout", "7", ticket: 1, of: 0)
-        #expect(world.machines[0].parameterAnswers[1]?.contains("still starting, or") == true)
+        expect(world.machines[0].parameterAnswers[1]?.contains("still starting, or"), equals: true)
     }
 
     @Test("brings changes of parameters to the leader, each once and in order", arguments: 0..<8)
@@ -26,9 +27,9 @@ import Topology
         }
         world.run(milliseconds: 4000)
         for index in 0..<4 {
-            #expect(world.machines[index].parameterAnswers.values == ["OK", "OK", "OK"])
+            expect(world.machines[index].parameterAnswers.values, equals: ["OK", "OK", "OK"])
             for other in 0..<4 {
-                #expect(world.machines[other].directory.parameters["machine\(index)"] == "3")
+                expect(world.machines[other].directory.parameters["machine\(index)"], equals: "3")
             }
         }
     }
@@ -47,19 +48,19 @@ import Topology
         world.run(milliseconds: 3000)
         world.setParameter("timeout", "7", ticket: 1, of: 0)
         world.run(milliseconds: 300)
-        #expect(world.machines[0].parameterAnswers[1] == "OK")
+        expect(world.machines[0].parameterAnswers[1], equals: "OK")
         world.setParameter("maxmemory", "0", ticket: 3, of: 0)
         world.run(milliseconds: 190)
-        #expect(world.machines[0].parameterAnswers[3] == nil)
+        expectNil(world.machines[0].parameterAnswers[3])
         world.run(milliseconds: 400)
-        #expect(world.machines[0].parameterAnswers[3] == "OK")
+        expect(world.machines[0].parameterAnswers[3], equals: "OK")
         world.kill(3)
         world.setParameter("timeout", "8", ticket: 2, of: 0)
         world.run(milliseconds: 300)
-        #expect(world.machines[0].directory.parameters["timeout"] == "8")
-        #expect(world.machines[0].parameterAnswers[2] == nil)
+        expect(world.machines[0].directory.parameters["timeout"], equals: "8")
+        expectNil(world.machines[0].parameterAnswers[2])
         world.run(milliseconds: 1200)
-        #expect(world.machines[0].parameterAnswers[2] == "OK")
+        expect(world.machines[0].parameterAnswers[2], equals: "OK")
     }
 
     @Test("says of a change of parameters what is known of it when there is no leader")
@@ -67,7 +68,7 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 5)
         try world.startAll()
         world.run(milliseconds: 5000)
-        let leader = try #require(
+        let leader = try require(
             (0..<3).first { world.node($0) == world.groups[.directory]?.leader?.node })
         let others = (0..<3).filter { $0 != leader }
         world.kill(leader)
@@ -75,9 +76,9 @@ import Topology
         world.setParameter("timeout", "7", ticket: 1, of: others[0])
         world.setParameter("bad", "\n", ticket: 2, of: others[0])
         let answers = { world.machines[others[0]].parameterAnswers }
-        #expect(answers()[2]?.hasPrefix("ERR ") == true)
+        expect(answers()[2]?.hasPrefix("ERR "), equals: true)
         world.run(milliseconds: 6000)
         // It was sent to the node that led, which may have had it.
-        #expect(answers()[1]?.hasPrefix("UNCERTAIN ") == true)
+        expect(answers()[1]?.hasPrefix("UNCERTAIN "), equals: true)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Telemetry
 import Testing
@@ -16,8 +17,8 @@ import Testing
 
     @Test("keeps one odd key among many similar ones") func oddKey() {
         let names = keys((0..<200).map { $0 == 100 ? "index" : "item:\($0)" }).names
-        #expect(names.count == 16)
-        #expect(names.contains(Array("index".utf8)))
+        expect(names.count, equals: 16)
+        expect(names.contains(Array("index".utf8)))
     }
 
     @Test("counts all requests, and keeps a rare one beside a bounded sample") func strata() {
@@ -25,18 +26,18 @@ import Testing
         _ = sampler.poll(by: 1, isLast: false, now: .zero)
         for number in 0..<1000 { sampler.add(keys(number == 500 ? ["a", "b"] : ["a"]), .script) }
         let strata = sampler.poll(by: 1, isLast: true, now: .zero).strata
-        #expect(strata.map(\.count) == [999, 1])
-        #expect(strata.map(\.requests.count) == [64, 1])
-        #expect(!sampler.isActive)
+        expect(strata.map(\.count), equals: [999, 1])
+        expect(strata.map(\.requests.count), equals: [64, 1])
+        expect(!sampler.isActive)
     }
 
     @Test("admits four observers, and stops when their polls do") func observers() {
         var sampler = KeySampler()
         let gaps = (1...5).map { sampler.poll(by: UInt64($0), isLast: false, now: .zero).hasGaps }
-        #expect(gaps == [false, false, false, false, true])
+        expect(gaps, equals: [false, false, false, false, true])
         sampler.closeIdleWindows(now: Instant.zero.advanced(milliseconds: 9999))
-        #expect(sampler.isActive)
+        expect(sampler.isActive)
         sampler.closeIdleWindows(now: Instant.zero.advanced(milliseconds: 10_000))
-        #expect(!sampler.isActive)
+        expect(!sampler.isActive)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -23,11 +24,11 @@ import Testing
     @Test("leads nothing, and is a warning on every node, until it has", arguments: 0..<3)
     func balance(seed: UInt64) throws {
         let world = try restartedWorld(seed: seed)
-        #expect(world.leaderCounts[2] == 0)
-        #expect((0..<3).allSatisfy { world.status($0)?.warnings.map(\.code) == [.nodeCatchingUp] })
+        expect(world.leaderCounts[2], equals: 0)
+        expect((0..<3).allSatisfy { world.status($0)?.warnings.map(\.code) == [.nodeCatchingUp] })
         world.adjust(2) { $0.unappliedCount = 0 }
         world.run(milliseconds: 25_000)
-        #expect(world.leaderCounts[2] >= 5 && world.status(0)?.warnings.isEmpty == true)
+        expect(world.leaderCounts[2] >= 5 && world.status(0)?.warnings.isEmpty == true)
     }
 
     @Test("still lags while it loads a snapshot that covers the whole log") func loading() throws {
@@ -37,8 +38,8 @@ import Testing
             $0.snapshotProgress = CatchUpProgress(.loadingSnapshots, done: 1, total: 2)
         }
         world.run(milliseconds: 12_000)
-        #expect(world.leaderCounts[2] == 0 && world.status(2)?.behind.isEmpty == false)
-        #expect(world.status(2)?.nodes.compactMap(\.progress?.percent) == [50])
+        expect(world.leaderCounts[2] == 0 && world.status(2)?.behind.isEmpty == false)
+        expect(world.status(2)?.nodes.compactMap(\.progress?.percent), equals: [50])
     }
 
     @Test("gets no leadership from the balancer or a stopping node while leaders see its backlog")
@@ -46,9 +47,9 @@ import Testing
         let world = try restartedWorld(seed: 0)
         world.adjust(2) { ($0.unappliedCount, $0.hasApplyBacklog) = (0, true) }
         world.run(milliseconds: 25_000)
-        #expect(world.leaderCounts[2] == 0)
+        expect(world.leaderCounts[2], equals: 0)
         world.drain(0)
         world.run(milliseconds: 2000)
-        #expect(world.leaderCounts[0] == 0 && world.leaderCounts[2] == 0)
+        expect(world.leaderCounts[0] == 0 && world.leaderCounts[2] == 0)
     }
 }

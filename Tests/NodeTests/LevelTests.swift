@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -17,7 +18,7 @@ import Topology
         let world = HomeWorld(seedCount: 3, seed: 5)
         try world.startAll()
         world.run(milliseconds: 6000)
-        #expect(world.machines.allSatisfy { $0.directory.isFormed })
+        expect(world.machines.allSatisfy { $0.directory.isFormed })
         return world
     }
 
@@ -34,14 +35,14 @@ import Topology
         Self.link(0, level: ApplyLevel.newest, world)
         Self.link(1, level: ApplyLevel.newest, world)
         world.run(milliseconds: 2000)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
         Self.link(2, level: ApplyLevel.first, world)
         world.run(milliseconds: 2000)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
-        #expect(world.status(0)?.nodes.count { $0.level == ApplyLevel.first } == 1)
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
+        expect(world.status(0)?.nodes.count { $0.level == ApplyLevel.first }, equals: 1)
         Self.link(2, level: ApplyLevel.newest, world)
         world.run(milliseconds: 2000)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
     }
 
     @Test(
@@ -51,14 +52,14 @@ import Topology
         let world = try Self.world()
         for machine in 0..<3 { Self.link(machine, level: ApplyLevel.newest, world) }
         world.run(milliseconds: 2000)
-        let old = try #require(world.node(2))
+        let old = try require(world.node(2))
         world.act(on: 0) { core, _, _ in
             core.noteOldRelease(of: old, applyLevel: ApplyLevel.first)
         }
         world.run(milliseconds: 2000)
-        let status = try #require(world.status(0)?.nodes.first { $0.id == old })
-        #expect(status.level == ApplyLevel.first && status.health == .alive)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
+        let status = try require(world.status(0)?.nodes.first { $0.id == old })
+        expect(status.level == ApplyLevel.first && status.health == .alive)
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
     }
 
     @Test("hold-level keeps the cluster at its level") func held() throws {
@@ -75,10 +76,10 @@ import Topology
         hold("yes", ticket: 1)
         for machine in 0..<3 { Self.link(machine, level: ApplyLevel.newest, world) }
         world.run(milliseconds: 2000)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.first })
         hold("no", ticket: 2)
         world.run(milliseconds: 2000)
-        #expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
+        expect(world.machines.allSatisfy { $0.directory.level == ApplyLevel.newest })
     }
 
     // MARK: Entries of later releases
@@ -91,23 +92,23 @@ import Topology
             if node == 2 { settings.applyLevel = level }
         }
         let client = rig.connect(0)
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 200)
         let former = rig.stateHash(2)
         rig.link()
         let long = String(repeating: "0123456789", count: 100)
-        #expect(rig.run([["SET", "{b}", long]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", long]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 500)
-        #expect(rig.stateHash(0) != former && rig.stateHash(2) == former)
-        #expect(rig.inspect(2)?.isHalted == true && rig.inspect(2, group: 0)?.isHalted == true)
-        #expect(rig.stops(2).isEmpty)
-        #expect(rig.log(2).contains { $0.contains("which a later release has written") })
+        expect(rig.stateHash(0) != former && rig.stateHash(2) == former)
+        expect(rig.inspect(2)?.isHalted == true && rig.inspect(2, group: 0)?.isHalted == true)
+        expect(rig.stops(2).isEmpty)
+        expect(rig.log(2).contains { $0.contains("which a later release has written") })
         level = ApplyLevel.newest
         rig.crash(2)
         try rig.start(2)
         rig.advance(milliseconds: 3000)
-        #expect(rig.stateHash(2) == rig.stateHash(0))
-        #expect(rig.inspect(2)?.isHalted == false && rig.inspect(2, group: 0)?.isHalted == false)
+        expect(rig.stateHash(2), equals: rig.stateHash(0))
+        expect(rig.inspect(2)?.isHalted == false && rig.inspect(2, group: 0)?.isHalted == false)
     }
 
     @Test(
@@ -122,7 +123,7 @@ import Topology
     func unknownEntry(offset: Int, byte: UInt8) throws {
         let rig = try ClusterRig()
         let client = rig.connect(0)
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 200)
         let index = rig.inspect(2)?.appliedIndex
         rig.alters = { to, message in
@@ -136,15 +137,16 @@ import Topology
             }
             message.body = .append(append)
         }
-        #expect(
-            rig.run([["SET", "{b}", "2"], ["SET", "{b}", "3"]], on: client) == "+OK\r\n+OK\r\n")
+        expect(
+            rig.run([["SET", "{b}", "2"], ["SET", "{b}", "3"]], on: client),
+            equals: "+OK\r\n+OK\r\n")
         rig.advance(milliseconds: 300)
-        #expect(rig.inspect(2)?.isHalted == true)
-        #expect(rig.inspect(2)?.appliedIndex == index)
+        expect(rig.inspect(2)?.isHalted, equals: true)
+        expect(rig.inspect(2)?.appliedIndex, equals: index)
         // The node goes on with its other shards.
-        #expect(rig.run([["SET", "{a}", "1"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{a}", "1"]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 300)
-        #expect(rig.stateHash(2, group: 2) == rig.stateHash(0, group: 2))
+        expect(rig.stateHash(2, group: 2), equals: rig.stateHash(0, group: 2))
     }
 
     // MARK: Messages of later releases
@@ -162,7 +164,7 @@ import Topology
         message(2).encodeSized(into: &body)
         // The kind is the last byte of such a message.
         body[body.count - 1] = 250
-        #expect(start == body.count - start)
+        expect(start, equals: body.count - start)
         message(3).encodeSized(into: &body)
         // A later release may say more at the end of a message.
         body.store(littleEndian: UInt32(start - 4 + 2), at: 2 * start)
@@ -171,13 +173,13 @@ import Topology
         var reader = RaftMessageReader(PeerFrame(type: .sizedConsensus, body: body))
         var groups: [UInt32] = []
         while let message = reader.next() { groups.append(message.group.rawValue) }
-        #expect(groups == [1, 3, 4])
-        #expect(reader.unreadableCount == 1)
+        expect(groups, equals: [1, 3, 4])
+        expect(reader.unreadableCount, equals: 1)
         for count in 0..<4 {
             var cut = RaftMessageReader(
                 PeerFrame(type: .sizedConsensus, body: Array(body[..<(start + count)])))
-            #expect(cut.next() == message(1) && cut.next() == nil)
-            #expect(cut.unreadableCount == (count == 0 ? 0 : 1))
+            expect(cut.next() == message(1) && cut.next() == nil)
+            expect(cut.unreadableCount, equals: (count == 0 ? 0 : 1))
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Primitives
 import Testing
@@ -22,7 +23,7 @@ import Testing
         let client = rig.connect(rig.leader(of: 1) ?? 0)
         for number in 0..<kilobytes {
             let set = ["SET", "{b}\(number % 50)", String(repeating: "v", count: 800)]
-            #expect(rig.run([set, ["INCR", "{b}n"]], on: client).hasPrefix("+OK\r\n:"))
+            expect(rig.run([set, ["INCR", "{b}n"]], on: client).hasPrefix("+OK\r\n:"))
             rig.advance(milliseconds: 10)
         }
         rig.advance(milliseconds: 100)
@@ -56,9 +57,9 @@ import Testing
             return bytes
         }
         try restart(2, of: rig)
-        #expect(rig.memory(2).entries < 8192)
+        expect(rig.memory(2).entries, below: 8192)
         expectConvergence(rig, count: 100)
-        #expect((80_000..<100_000).contains(readByteCount))
+        expect((80_000..<100_000).contains(readByteCount))
     }
 
     @Test("a leader sends entries that it has not loaded, and that are not known to be committed")
@@ -69,8 +70,8 @@ import Testing
         isolate(1, of: rig)
         try restart(0, of: rig)
         rig.advance(milliseconds: 3000)
-        #expect(rig.leader(of: 1) == 0 && rig.stateHash(2) == rig.stateHash(0))
-        #expect(rig.counters(2).snapshotsInstalled == 0)
+        expect(rig.leader(of: 1) == 0 && rig.stateHash(2) == rig.stateHash(0))
+        expect(rig.counters(2).snapshotsInstalled, equals: 0)
         expectConvergence(rig, count: 200)
     }
 
@@ -78,7 +79,7 @@ import Testing
         let rig = try cluster()
         isolate(0, of: rig)
         for _ in 0..<50 {
-            #expect(rig.run([["INCRBY", "{b}n", "1000"]], on: rig.connect(0)) == "")
+            expect(rig.run([["INCRBY", "{b}n", "1000"]], on: rig.connect(0)), equals: "")
         }
         try restart(0, of: rig)
         rig.advance(milliseconds: 2000)
@@ -93,11 +94,11 @@ import Testing
         rig.loads = { $1.map { $0 == UInt8(ascii: "v") ? UInt8(ascii: "w") : $0 } }
         try restart(0, of: rig)
         rig.advance(milliseconds: 500)
-        #expect(rig.stops(0).count == 1 && "\(rig.stops(0))".contains("be loaded"))
+        expect(rig.stops(0).count == 1 && "\(rig.stops(0))".contains("be loaded"))
         rig.loads = { $1 }
         try restart(0, of: rig)
         rig.advance(milliseconds: 500)
-        #expect(rig.stateHash(0) == hash)
+        expect(rig.stateHash(0), equals: hash)
     }
 
     @Test("a full copy frees the old state before it builds the new one", arguments: [false, true])
@@ -109,7 +110,7 @@ import Testing
         let before = rig.memory(2).data
         (rig.delivers, rig.holdsLoads) = ({ _, _, _ in true }, true)
         rig.advance(milliseconds: 2000)
-        #expect(rig.counters(2).snapshotsInstalled == 1 && rig.memory(2).data < before - 40_000)
+        expect(rig.counters(2).snapshotsInstalled == 1 && rig.memory(2).data < before - 40_000)
         if crashes { try restart(2, of: rig) }
         write(kilobytes: 10, to: rig)
         expectConvergence(rig, count: 710)
@@ -120,7 +121,7 @@ import Testing
         isolate(0, of: rig)
         try restart(0, of: rig)
         rig.advance(milliseconds: 100)
-        #expect(rig.run([["BACKUP.CLUSTER"]], on: rig.connect(0)).hasPrefix("-LOADING"))
+        expect(rig.run([["BACKUP.CLUSTER"]], on: rig.connect(0)).hasPrefix("-LOADING"))
     }
 
     @Test("a loading replica declines leadership") func declines() throws {
@@ -130,7 +131,7 @@ import Testing
         rig.advance(milliseconds: 1000)
         rig.tell(0, .transferLeadership(GroupID(1), to: ClusterRig.nodeID(2)))
         for _ in 0..<100 {
-            #expect(rig.leader(of: 1) != 2)
+            expect(rig.leader(of: 1), differsFrom: 2)
             rig.advance(milliseconds: 10)
         }
         expectConvergence(rig, count: 100)
@@ -147,7 +148,7 @@ import Testing
         write(kilobytes: 1, to: rig)
         isolate(0, of: rig)
         rig.advance(milliseconds: 3000)
-        #expect(rig.run([["INCR", "{b}n"]], on: rig.connect(1)) == ":102\r\n")
+        expect(rig.run([["INCR", "{b}n"]], on: rig.connect(1)), equals: ":102\r\n")
     }
 
     @Test("the reserve shrinks as a snapshot grows, and is then restored") func reserve() {
@@ -157,10 +158,10 @@ import Testing
             reserve.keep(1000 << 20, written: written, now: .zero, into: &effects)
             guard case .file(.reserve(let byteCount), _)? = effects.first else { return 0 }
             let isShort = reserve.changed(to: byteCount, now: .zero)
-            #expect(!isShort)
+            expect(!isShort)
             return (byteCount + (written ?? 0)) >> 20
         }
-        #expect(sizes.allSatisfy { (1000...1100).contains($0) })
+        expect(sizes.allSatisfy { (1000...1100).contains($0) })
     }
 
     @Test("a write that a leader change has refused outwaits the client's earlier ones")
@@ -168,14 +169,14 @@ import Testing
         let rig = try cluster()
         rig.link()
         let client = rig.connect(0, .plain)
-        #expect(rig.run([["INCR", "n"]], on: client) == ":1\r\n")
+        expect(rig.run([["INCR", "n"]], on: client), equals: ":1\r\n")
         isolate(0, of: rig)
         rig.setDisk(of: 0, isHung: true)
-        for _ in 0..<2 { #expect(rig.run([["INCR", "n"]], on: client) == "") }
+        for _ in 0..<2 { expect(rig.run([["INCR", "n"]], on: client), equals: "") }
         rig.advance(milliseconds: 2500)
         rig.setDisk(of: 0)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(client) == ":2\r\n:3\r\n")
+        expect(rig.take(client), equals: ":2\r\n:3\r\n")
     }
 }

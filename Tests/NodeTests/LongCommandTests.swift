@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -36,7 +37,7 @@ import Topology
         -> ClusterRig.Client
     {
         let client = rig.connect(node, .plain)
-        #expect(rig.run(commands, on: client) == "")
+        expect(rig.run(commands, on: client), equals: "")
         return client
     }
 
@@ -59,7 +60,7 @@ import Topology
         rig.advance(milliseconds: 500)
         for group: UInt32 in [1, 2] {
             let hashes = (0..<3).map { rig.stateHash($0, group: group) }
-            #expect(hashes[0] != nil && hashes.allSatisfy { $0 == hashes[0] }, "group \(group)")
+            expect(hashes[0] != nil && hashes.allSatisfy { $0 == hashes[0] }, "group \(group)")
         }
     }
 
@@ -87,12 +88,12 @@ import Topology
             try rig(inlineWork: [.max, .max, .max]), try rig(inlineWork: [inlineWork, 1_500, .max])
         )
         let expected = plain.run(commands, on: plain.connect(1, .plain))
-        #expect(
+        expect(
             expected.hasSuffix(
                 Self.counted
                     + "*1\r\n$1\r\nu\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:70\r\n:5\r\n:2\r\n"))
-        #expect(varied.run(commands, on: varied.connect(1, .plain)) == expected)
-        #expect(plain.jobCount == 0 && varied.jobCount > 0)
+        expect(varied.run(commands, on: varied.connect(1, .plain)), equals: expected)
+        expect(plain.jobCount == 0 && varied.jobCount > 0)
         expectEqualStates(varied)
     }
 
@@ -106,13 +107,13 @@ import Topology
         let script = start(rig, ["EVAL", Self.counting, "0"], ["INCR", "other"])
         let readers = (0..<3).map { start(rig, ["GET", "n"], node: $0) }
         let counter = rig.connect(0)
-        #expect(rig.run([["DBSIZE"]], on: counter) == "")
+        expect(rig.run([["DBSIZE"]], on: counter), equals: "")
         rig.advance(milliseconds: 4000)
         release(rig)
-        #expect(rig.take(script) == Self.counted + ":1\r\n")
-        #expect(readers.allSatisfy { rig.take($0) == Self.counted })
-        #expect(rig.take(blocked) == "*-1\r\n" && rig.take(counter) == ":0\r\n")
-        #expect(rig.inspect(0)?.term == term)
+        expect(rig.take(script), equals: Self.counted + ":1\r\n")
+        expect(readers.allSatisfy { rig.take($0) == Self.counted })
+        expect(rig.take(blocked) == "*-1\r\n" && rig.take(counter) == ":0\r\n")
+        expect(rig.inspect(0)?.term, equals: term)
     }
 
     @Test(
@@ -125,14 +126,14 @@ import Topology
         let early = start(rig, ["INCR", "n"])
         let blocked = start(rig, ["BLPOP", "q", "0"])
         rig.advance(milliseconds: 600)
-        #expect(rig.take(early).hasPrefix("-BUSY "))
-        #expect(rig.take(blocked).isEmpty)
-        #expect(rig.counters(0).busyShards == 1)
-        #expect(ask(rig, "INCR", "n", node: 0).hasPrefix("-BUSY "))
-        #expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-UNKILLABLE "))
+        expect(rig.take(early).hasPrefix("-BUSY "))
+        expect(rig.take(blocked).isEmpty)
+        expect(rig.counters(0).busyShards, equals: 1)
+        expect(ask(rig, "INCR", "n", node: 0).hasPrefix("-BUSY "))
+        expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-UNKILLABLE "))
         release(rig)
-        #expect(rig.take(script) == Self.counted && ask(rig, "GET", "n") == Self.counted)
-        #expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-NOTBUSY "))
+        expect(rig.take(script) == Self.counted && ask(rig, "GET", "n") == Self.counted)
+        expect(ask(rig, "SCRIPT", "KILL").hasPrefix("-NOTBUSY "))
     }
 
     @Test(
@@ -143,10 +144,10 @@ import Topology
         rig.holdsJobs = true
         let script = start(
             rig, [form[0], form[1] + "while true do pcall(redis.call, 'GET', 'n') end", "0"])
-        #expect(ask(rig, "SCRIPT", "KILL", node: 2) == "+OK\r\n")
+        expect(ask(rig, "SCRIPT", "KILL", node: 2), equals: "+OK\r\n")
         release(rig)
-        #expect(rig.take(script).hasPrefix("-ERR Script killed by user"))
-        #expect(rig.counters(0).abortedScripts == 1 && rig.counters(0).busyShards == 0)
+        expect(rig.take(script).hasPrefix("-ERR Script killed by user"))
+        expect(rig.counters(0).abortedScripts == 1 && rig.counters(0).busyShards == 0)
         expectEqualStates(rig)
     }
 
@@ -167,14 +168,14 @@ import Topology
         let writes =
             "redis.call('DEL', 'kept') redis.call('RPUSH', 'q', 'job') redis.call('PUBLISH', 'c', 'hello') "
         let reply = ask(rig, "EVAL", writes + ending, "0")
-        #expect(reply.contains(cause) && reply.hasSuffix("Nothing was written\r\n"))
-        #expect(ask(rig, "KEYS", "*") == "*1\r\n$4\r\nkept\r\n")
-        #expect(rig.take(blocked) == "" && rig.take(subscriber) == "")
+        expect(reply.contains(cause) && reply.hasSuffix("Nothing was written\r\n"))
+        expect(ask(rig, "KEYS", "*"), equals: "*1\r\n$4\r\nkept\r\n")
+        expect(rig.take(blocked) == "" && rig.take(subscriber) == "")
         // A Lua error keeps them, as in Redis.
-        #expect(
+        expect(
             ask(rig, "EVAL", writes + "for i = 1, 1e5 do end error('x')", "0").hasPrefix("-ERR"))
         let heard = rig.take(subscriber)
-        #expect(
+        expect(
             rig.take(blocked).contains("job") && heard.contains("hello") && heard.contains("rpush"))
         expectEqualStates(rig)
     }
@@ -189,7 +190,7 @@ import Topology
         let reply = ask(
             rig, "EVAL",
             "local n = redis.call('SETRANGE', 'k', 2e8, 'x') redis.call('DEL', 'k') return n", "0")
-        #expect(fits ? reply == ":200000001\r\n" : reply.contains("memory limit"))
+        expect(fits ? reply == ":200000001\r\n" : reply.contains("memory limit"))
         expectEqualStates(rig)
     }
 
@@ -197,8 +198,8 @@ import Topology
     func formerLevel() throws {
         let rig = try rig(level: ApplyLevel.longCommands - 1)
         let reply = ask(rig, "EVAL", "redis.call('SET', 'n', 1) while true do end", "0")
-        #expect(reply.contains("done 4000000 units") && rig.jobCount == 0)
-        #expect(ask(rig, "GET", "n") == "$1\r\n1\r\n")
+        expect(reply.contains("done 4000000 units") && rig.jobCount == 0)
+        expect(ask(rig, "GET", "n"), equals: "$1\r\n1\r\n")
         expectEqualStates(rig)
     }
 
@@ -210,12 +211,12 @@ import Topology
         _ = rig.run([["SUBSCRIBE", "c"]], on: subscriber)
         rig.advance(milliseconds: 200)
         _ = rig.take(subscriber)
-        #expect(
-            ask(rig, "EVAL", "for i = 1, 9500 do redis.call('PUBLISH', 'c', i) end return 1", "0")
-                == ":1\r\n")
+        expect(
+            ask(rig, "EVAL", "for i = 1, 9500 do redis.call('PUBLISH', 'c', i) end return 1", "0"),
+            equals: ":1\r\n")
         let isWhole =
             rig.take(subscriber) == (1...9500).map { resp(["message", "c", "\($0)"]) }.joined()
-        #expect(isWhole)
+        expect(isWhole)
     }
 
     @Test("a script whose leader dies is applied once") func failover() throws {
@@ -228,7 +229,7 @@ import Topology
         let readers = (1..<3).map { start(rig, ["GET", "n"], node: $0) }
         rig.advance(milliseconds: 2000)
         release(rig)
-        #expect(readers.allSatisfy { rig.take($0) == Self.counted })
+        expect(readers.allSatisfy { rig.take($0) == Self.counted })
         try rig.start(0)
         rig.advance(milliseconds: 1000)
         expectEqualStates(rig)
@@ -242,7 +243,7 @@ import Topology
         }
         rig.readsLog = { _ in nil }
         rig.holdsJobs = true
-        #expect(ask(rig, "EVAL", Self.counting, "0") == Self.counted)
+        expect(ask(rig, "EVAL", Self.counting, "0"), equals: Self.counted)
         rig.advance(milliseconds: 100)
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
         for number in 0..<30 {
@@ -250,7 +251,7 @@ import Topology
         }
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.jobCount == 1 && rig.counters(2).snapshotsInstalled > 0)
+        expect(rig.jobCount == 1 && rig.counters(2).snapshotsInstalled > 0)
         expectEqualStates(rig)
         release(rig)
         expectEqualStates(rig)
@@ -267,6 +268,6 @@ import Topology
             on: client)
         rig.advance(milliseconds: 400)
         release(rig)
-        #expect(rig.take(client).hasSuffix("*2\r\n$1\r\nv\r\n" + Self.counted))
+        expect(rig.take(client).hasSuffix("*2\r\n$1\r\nv\r\n" + Self.counted))
     }
 }

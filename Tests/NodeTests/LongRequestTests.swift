@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -44,21 +45,21 @@ import Topology
             requestCount += 1
             quickReply = rig.takeReceived(quick.id)
         }
-        #expect(quickReply == "+OK\r\n")
-        #expect(rig.takeReceived(slow.id).isEmpty)
+        expect(quickReply, equals: "+OK\r\n")
+        expect(rig.takeReceived(slow.id).isEmpty)
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(slow.id) == "+OK\r\n")
-        #expect(
-            rig.run([["GET", "{b}long"]], on: quick)
-                == "$\(Self.value.utf8.count)\r\n\(Self.value)\r\n")
+        expect(rig.takeReceived(slow.id), equals: "+OK\r\n")
+        expect(
+            rig.run([["GET", "{b}long"]], on: quick),
+            equals: "$\(Self.value.utf8.count)\r\n\(Self.value)\r\n")
     }
 
     @Test("many of some length don't become one large entry") func batches() throws {
         let rig = try LoopRig()
         rig.found()
         let client = rig.connect()
-        #expect(rig.run([["SET", "{b}", "0"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "0"]], on: client), equals: "+OK\r\n")
         let index = { rig.inspect().map(\.appliedIndex.rawValue).reduce(0, +) }
         let before = index()
         rig.isDiskSlow = true
@@ -67,8 +68,8 @@ import Topology
         rig.endTurn()
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(client.id) == String(repeating: "+OK\r\n", count: 50))
-        #expect(index() - before >= 5)
+        expect(rig.takeReceived(client.id), equals: String(repeating: "+OK\r\n", count: 50))
+        expect(index() - before, atLeast: 5)
     }
 
     @Test("are done in the order of their client, and one after the other") func order() throws {
@@ -83,9 +84,9 @@ import Topology
         rig.receive(resp(["SET", "{b}b", Self.value + "b"]), on: second)
         rig.isDiskSlow = false
         rig.finishDisk()
-        #expect(rig.takeReceived(first.id) == "+OK\r\n:2000\r\n:4000\r\n+OK\r\n$1\r\nx\r\n")
-        #expect(rig.takeReceived(second.id) == "+OK\r\n")
-        #expect(rig.run([["STRLEN", "{b}b"]], on: second) == ":2001\r\n")
+        expect(rig.takeReceived(first.id), equals: "+OK\r\n:2000\r\n:4000\r\n+OK\r\n$1\r\nx\r\n")
+        expect(rig.takeReceived(second.id), equals: "+OK\r\n")
+        expect(rig.run([["STRLEN", "{b}b"]], on: second), equals: ":2001\r\n")
     }
 
     @Test("are done whole as transactions too") func transaction() throws {
@@ -93,7 +94,7 @@ import Topology
         let client = rig.connect()
         let replies = rig.run(
             [["MULTI"], ["SET", "{b}a", Self.value], ["APPEND", "{b}a", "x"], ["EXEC"]], on: client)
-        #expect(replies == "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:2001\r\n")
+        expect(replies, equals: "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:2001\r\n")
     }
 
     @Test("leave nothing behind when the node ends in the middle") func restart() throws {
@@ -103,11 +104,11 @@ import Topology
         rig.receive(resp(["SET", "{b}long", Self.value]), on: client)
         rig.endTurn()
         for _ in 0..<5 { rig.finishDiskRequest() }
-        #expect(rig.partByteCount > 0)
+        expect(rig.partByteCount, above: 0)
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 3000)
-        #expect(again.run([["EXISTS", "{b}long"]], on: again.connect()) == ":0\r\n")
-        #expect(again.partByteCount == 0)
+        expect(again.run([["EXISTS", "{b}long"]], on: again.connect()), equals: ":0\r\n")
+        expect(again.partByteCount, equals: 0)
     }
 
     @Test("are sent again, whole, when their leader is lost in the middle") func lostLeader() throws
@@ -122,25 +123,27 @@ import Topology
                 true
             }
         }
-        #expect(rig.run([["SELECT", "1"], ["SET", "long", Self.value]], on: client) == "+OK\r\n")
+        expect(
+            rig.run([["SELECT", "1"], ["SET", "long", Self.value]], on: client), equals: "+OK\r\n")
         rig.delivers = { from, to, _ in from != 0 && to != 0 }
         rig.advance(milliseconds: 3000)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.take(client) == "+OK\r\n")
-        #expect(rig.run([["STRLEN", "long"]], on: client) == ":2000\r\n")
+        expect(rig.take(client), equals: "+OK\r\n")
+        expect(rig.run([["STRLEN", "long"]], on: client), equals: ":2000\r\n")
         let hashes = (0..<3).map { rig.stateHash($0) }
-        #expect(hashes[0] == hashes[1] && hashes[1] == hashes[2])
+        expect(hashes[0] == hashes[1] && hashes[1] == hashes[2])
     }
 
     @Test("reach nodes in one piece that don't know parts", arguments: [0, 2])
     func olderNodes(asked: Int) throws {
         for (level, isWhole) in [(ApplyLevel.first, true), (ApplyLevel.newest, false)] {
             let rig = try Self.cluster(applyLevel: level)
-            #expect(rig.largestFrameByteCount < Self.value.utf8.count)
-            #expect(
-                rig.run([["SET", "{b}a", Self.value]], on: rig.connect(asked, .plain)) == "+OK\r\n")
-            #expect((rig.largestFrameByteCount >= Self.value.utf8.count) == isWhole)
+            expect(rig.largestFrameByteCount, below: Self.value.utf8.count)
+            expect(
+                rig.run([["SET", "{b}a", Self.value]], on: rig.connect(asked, .plain)),
+                equals: "+OK\r\n")
+            expect((rig.largestFrameByteCount >= Self.value.utf8.count), equals: isWhole)
         }
     }
 
@@ -150,9 +153,9 @@ import Topology
             ["SET", "{b}a", Self.value], ["STRLEN", "{b}a"], ["APPEND", "{b}a", Self.value],
             ["SET", "{b}c", "x"], ["GET", "{b}c"], ["STRLEN", "{b}a"],
         ]
-        #expect(
-            rig.run(pipeline, on: rig.connect(2, .plain))
-                == "+OK\r\n:2000\r\n:4000\r\n+OK\r\n$1\r\nx\r\n:4000\r\n")
+        expect(
+            rig.run(pipeline, on: rig.connect(2, .plain)),
+            equals: "+OK\r\n:2000\r\n:4000\r\n+OK\r\n$1\r\nx\r\n:4000\r\n")
     }
 
     @Test("are done though their client is gone") func goneClient() throws {
@@ -162,9 +165,9 @@ import Topology
                 [["SET", "{b}a", Self.value], ["APPEND", "{b}a", "x"]], on: rig.connect(2, .plain))
             rig.sendAndLeave([["INCRBY", "{b}count", "1"]], on: rig.connect(2, .plain))
             let reader = rig.connect(1, .plain)
-            #expect(
-                rig.run([["STRLEN", "{b}a"], ["GET", "{b}count"]], on: reader)
-                    == ":2001\r\n$1\r\n\(round)\r\n")
+            expect(
+                rig.run([["STRLEN", "{b}a"], ["GET", "{b}count"]], on: reader),
+                equals: ":2001\r\n$1\r\n\(round)\r\n")
         }
     }
 
@@ -175,17 +178,17 @@ import Topology
         parts.encode(into: &bytes)
         var reader = ByteReader(bytes)
         var read = try RequestInParts(reading: &reader)
-        #expect(read.stateHash == parts.stateHash && read.stateHash != 0)
+        expect(read.stateHash == parts.stateHash && read.stateHash != 0)
         read.take(part(3..<5, of: [1, 2, 3, 4, 5]).span)
-        #expect(read.takeWhole() == [1, 2, 3, 4, 5])
-        #expect(read.isEmpty)
+        expect(read.takeWhole(), equals: [1, 2, 3, 4, 5])
+        expect(read.isEmpty)
     }
 
     @Test("with a missing part are no request") func missingPart() {
         var parts = RequestInParts()
         parts.take(part(0..<2, of: [1, 2, 3, 4, 5]).span)
         parts.take(part(3..<5, of: [1, 2, 3, 4, 5]).span)
-        #expect(parts.takeWhole().isEmpty)
+        expect(parts.takeWhole().isEmpty)
     }
 
     private func part(_ range: Range<Int>, of request: [UInt8]) -> [UInt8] {

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -18,9 +19,9 @@ import Topology
         }
         rig.found()
         let value = String(repeating: "v", count: 10_000)
-        #expect(
-            rig.run([["SET", "a", value], ["SET", "b", value]], on: rig.connect())
-                == "+OK\r\n+OK\r\n")
+        expect(
+            rig.run([["SET", "a", value], ["SET", "b", value]], on: rig.connect()),
+            equals: "+OK\r\n+OK\r\n")
         return rig
     }
 
@@ -36,15 +37,15 @@ import Topology
         let client = rig.connect()
         let reply = rig.run([["HELLO", "3"], ["MEMORY", "STATS"]], on: client)
         let info = rig.run([["INFO", "memory"]], on: client)
-        #expect(value("keys.count", in: reply) == ":2")
-        let dataset = try #require(Int(value("dataset.bytes", in: reply).dropFirst()))
-        #expect((20_000...21_000).contains(dataset))
-        let backlog = try #require(Int(value("replication.backlog", in: reply).dropFirst()))
-        #expect(backlog == rig.heldByteCount)
-        #expect(info.contains("used_memory\(value("total.allocated", in: reply))\r\n"))
-        #expect(value("martlet.resident", in: reply) == ":\(25 << 20)")
-        #expect(value("fragmentation", in: reply) == ",2.49")
-        #expect(info.contains("mem_fragmentation_ratio:2.49\r\n"))
+        expect(value("keys.count", in: reply), equals: ":2")
+        let dataset = try require(Int(value("dataset.bytes", in: reply).dropFirst()))
+        expect((20_000...21_000).contains(dataset))
+        let backlog = try require(Int(value("replication.backlog", in: reply).dropFirst()))
+        expect(backlog, equals: rig.heldByteCount)
+        expect(info.contains("used_memory\(value("total.allocated", in: reply))\r\n"))
+        expect(value("martlet.resident", in: reply), equals: ":\(25 << 20)")
+        expect(value("fragmentation", in: reply), equals: ",2.49")
+        expect(info.contains("mem_fragmentation_ratio:2.49\r\n"))
     }
 
     @Test("DOCTOR advises PURGE when the process is much larger than its data") func purge() throws
@@ -52,12 +53,12 @@ import Topology
         let rig = try makeRig()
         let client = rig.connect()
         rig.noteResident(byteCount: 25 << 20)
-        #expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("No problem found."))
+        expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("No problem found."))
         rig.noteResident(byteCount: 250 << 20)
-        #expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("try MEMORY PURGE"))
-        #expect(rig.purgeCount == 0)
-        #expect(rig.run([["MEMORY", "PURGE"]], on: client) == "+OK\r\n")
-        #expect(rig.purgeCount == 1)
+        expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("try MEMORY PURGE"))
+        expect(rig.purgeCount, equals: 0)
+        expect(rig.run([["MEMORY", "PURGE"]], on: client), equals: "+OK\r\n")
+        expect(rig.purgeCount, equals: 1)
     }
 
     @Test(
@@ -82,17 +83,19 @@ import Topology
             if case .condition(_, let memory) = message { use = memory }
             if case .activity(let last) = message { activity = last }
         }
-        #expect(use.percent >= 90 && use.isScarce != evicts, "\(use)")
-        #expect((activity.evictionRate > 50) == evicts)
-        #expect(activity.missRate > 50 && activity.hitRate == 0)
+        expect(use.percent >= 90 && use.isScarce != evicts, "\(use)")
+        expect((activity.evictionRate > 50), equals: evicts)
+        expect(activity.missRate > 50 && activity.hitRate == 0)
         let samples = rig.metrics().split(separator: "\n").map { $0.split(separator: " ") }
         func metric(_ name: String) throws -> Int {
-            try #require(samples.first { $0[0] == "martlet_\(name)" }.flatMap { Int($0[1]) })
+            try require(samples.first { $0[0] == "martlet_\(name)" }.flatMap { Int($0[1]) })
         }
-        #expect(try (metric("evicted_keys_total") > 90) == evicts)
-        #expect(try (metric("evicted_bytes_total") > 90_000) == evicts)
-        #expect(try (metric("obtainable_memory_bytes") > 100_000) == evicts)
-        #expect(rig.run([["MEMORY", "DOCTOR"]], on: client).contains("nearly full") != evicts)
+        try expect((metric("evicted_keys_total") > 90), equals: evicts)
+        try expect((metric("evicted_bytes_total") > 90_000), equals: evicts)
+        try expect((metric("obtainable_memory_bytes") > 100_000), equals: evicts)
+        expect(
+            rig.run([["MEMORY", "DOCTOR"]], on: client).contains("nearly full"), differsFrom: evicts
+        )
     }
 
     @Test("DOCTOR names each finding, and only that") func findings() {
@@ -102,7 +105,7 @@ import Topology
             change(&report)
             let findings = MemoryReport(report, host: Self.host).findingsText(by: EvictionRules())
                 .split(separator: "\n").dropFirst()
-            #expect(findings.count == 1 && findings.first?.contains(phrase) == true, "\(findings)")
+            expect(findings.count == 1 && findings.first?.contains(phrase) == true, "\(findings)")
         }
         check("No problem") { $0.memoryByteCount = 800 << 20 }
         check("nearly full") { $0.memoryByteCount = 1000 << 20 }

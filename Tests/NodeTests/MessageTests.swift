@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -22,7 +23,7 @@ import Topology
 
     private func client(_ commands: [String]..., node: Int = 2) -> ClusterRig.Client {
         let client = rig.connect(node, .plain)
-        for command in commands { #expect(!rig.run([command], on: client).hasPrefix("-")) }
+        for command in commands { expect(!rig.run([command], on: client).hasPrefix("-")) }
         return client
     }
 
@@ -52,10 +53,10 @@ import Topology
     func logged() {
         let subscriber = client(["SUBSCRIBE", "b"])
         let before = rig.inspect(0)?.appliedIndex
-        #expect(ask("PUBLISH", "b", "x") == ":1\r\n")
-        #expect(rig.take(subscriber) == message("b", "x"))
-        #expect(rig.inspect(0)?.appliedIndex == before?.next)
-        #expect((0..<3).map { rig.counters($0).receivedMessages } == [0, 0, 1])
+        expect(ask("PUBLISH", "b", "x"), equals: ":1\r\n")
+        expect(rig.take(subscriber), equals: message("b", "x"))
+        expect(rig.inspect(0)?.appliedIndex, equals: before?.next)
+        expect((0..<3).map { rig.counters($0).receivedMessages }, equals: [0, 0, 1])
     }
 
     @Test(
@@ -65,8 +66,8 @@ import Topology
         let text = String(repeating: "x", count: byteCount)
         rig.receive([["SUBSCRIBE", "a"]], on: subscriber)
         rig.receive([["PSUBSCRIBE", "b*"]], on: subscriber)
-        #expect(rig.run([["PUBLISH", "b", text]], on: publisher) == ":1\r\n")
-        #expect(rig.take(subscriber).hasSuffix(":2\r\n" + resp(["pmessage", "b*", "b", text])))
+        expect(rig.run([["PUBLISH", "b", text]], on: publisher), equals: ":1\r\n")
+        expect(rig.take(subscriber).hasSuffix(":2\r\n" + resp(["pmessage", "b*", "b", text])))
     }
 
     @Test("a slow shard delays confirmations and the messages behind them, but no publisher")
@@ -78,14 +79,14 @@ import Topology
         var expected = ""
         for (number, command) in ["psubscribe", "punsubscribe", "psubscribe"].enumerated() {
             let count = 1 - number % 2
-            #expect(rig.run([[command, "*"]], on: subscriber).isEmpty)
-            #expect(ask("PUBLISH", "b", "\(number)") == ":\(count)\r\n")
+            expect(rig.run([[command, "*"]], on: subscriber).isEmpty)
+            expect(ask("PUBLISH", "b", "\(number)"), equals: ":\(count)\r\n")
             expected += "*3\r\n$\(command.count)\r\n\(command)\r\n$1\r\n*\r\n:\(count)\r\n"
             if count > 0 { expected += resp(["pmessage", "*", "b", "\(number)"]) }
         }
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.take(subscriber) == expected)
+        expect(rig.take(subscriber), equals: expected)
     }
 
     @Test("subscribers of an isolated former leader are disconnected while others keep subscribing")
@@ -96,7 +97,7 @@ import Topology
             _ = rig.run([["SUBSCRIBE", "{b}\(number)"]], on: rig.connect(0, .plain))
             rig.advance(milliseconds: 400)
         }
-        #expect(rig.isClosed(subscriber))
+        expect(rig.isClosed(subscriber))
     }
 
     @Test("a feed resumes behind the held messages of an unconfirmed subscriber")
@@ -105,7 +106,7 @@ import Topology
         rig.advance(milliseconds: 3000)
         rig.deliversBulk = { _, to in to != 2 }
         let subscriber = client(["PSUBSCRIBE", "*"], node: 1)
-        #expect(ask("PUBLISH", "b", "held") == ":1\r\n")
+        expect(ask("PUBLISH", "b", "held"), equals: ":1\r\n")
         rig.deliversBulk = { _, to in to == 0 }
         _ = ask("PUBLISH", "b", "lost", node: 0)
         rig.deliversBulk = { _, to in to != 2 }
@@ -113,7 +114,7 @@ import Topology
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 1000)
         let expected = ["held", "lost", "later"].map { resp(["pmessage", "*", "b", $0]) }
-        #expect(rig.take(subscriber).hasSuffix(":1\r\n" + expected.joined()))
+        expect(rig.take(subscriber).hasSuffix(":1\r\n" + expected.joined()))
     }
 
     @Test("a new leader repeats what it has sent before a subscriber's node came to it")
@@ -121,24 +122,24 @@ import Topology
         let subscriber = client(["SUBSCRIBE", "b"])
         rig.deliversBulk = { from, to in (from, to) != (2, 1) }
         rig.lead(1)
-        #expect(ask("PUBLISH", "b", "early") == ":0\r\n")
+        expect(ask("PUBLISH", "b", "early"), equals: ":0\r\n")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 600)
-        #expect(ask("PUBLISH", "b", "late") == ":1\r\n")
-        #expect(rig.take(subscriber) == message("b", "early") + message("b", "late"))
-        #expect(!rig.isClosed(subscriber))
+        expect(ask("PUBLISH", "b", "late"), equals: ":1\r\n")
+        expect(rig.take(subscriber), equals: message("b", "early") + message("b", "late"))
+        expect(!rig.isClosed(subscriber))
     }
 
     @Test("a message that is lost between nodes is sent again")
     func lostChunk() {
         let (subscriber, other) = (client(["SUBSCRIBE", "b"]), client(["SSUBSCRIBE", "a"]))
         rig.deliversBulk = { _, to in to != 2 }
-        #expect(ask("PUBLISH", "b", "lost") == ":1\r\n")
+        expect(ask("PUBLISH", "b", "lost"), equals: ":1\r\n")
         rig.deliversBulk = { _, _ in true }
         _ = ask("PUBLISH", "b", "next")
         rig.advance(milliseconds: 50)
-        #expect(rig.take(subscriber) == message("b", "lost") + message("b", "next"))
-        #expect(!rig.isClosed(subscriber) && !rig.isClosed(other))
+        expect(rig.take(subscriber), equals: message("b", "lost") + message("b", "next"))
+        expect(!rig.isClosed(subscriber) && !rig.isClosed(other))
     }
 
     @Test("during an upgrade, a transfer loses nothing and a crash hides no gap")
@@ -155,8 +156,8 @@ import Topology
             client($0)
         }
         kill(0)
-        #expect(clients.map(rig.isClosed) == [true, true, false])
-        #expect(rig.counters(2).gapDisconnections == 2)
+        expect(clients.map(rig.isClosed), equals: [true, true, false])
+        expect(rig.counters(2).gapDisconnections, equals: 2)
     }
 
     @Test("a PUNSUBSCRIBE that waits for one shard gets nothing more from the others")
@@ -164,11 +165,11 @@ import Topology
         rig.lead(1, group: 2)
         let leaving = client(["PSUBSCRIBE", "*"])
         rig.deliversBulk = { from, to in (from, to) != (2, 1) }
-        #expect(rig.run([["PUNSUBSCRIBE"]], on: leaving) == "")
-        #expect(ask("PUBLISH", "b", "missed") == ":0\r\n")
+        expect(rig.run([["PUNSUBSCRIBE"]], on: leaving), equals: "")
+        expect(ask("PUBLISH", "b", "missed"), equals: ":0\r\n")
         let other = client(["SUBSCRIBE", "b"])
-        #expect(ask("PUBLISH", "b", "next") == ":1\r\n")
-        #expect(rig.take(other) == message("b", "next") && rig.take(leaving) == "")
+        expect(ask("PUBLISH", "b", "next"), equals: ":1\r\n")
+        expect(rig.take(other) == message("b", "next") && rig.take(leaving) == "")
     }
 
     @Test("SUBSCRIBE without a home is refused after five seconds")
@@ -176,7 +177,7 @@ import Topology
         rig.deliversBulk = { _, _ in false }
         let subscriber = client(["SUBSCRIBE", "b"])
         rig.advance(milliseconds: 5100)
-        #expect(rig.take(subscriber).hasPrefix("-CLUSTERDOWN") && rig.isClosed(subscriber))
+        expect(rig.take(subscriber).hasPrefix("-CLUSTERDOWN") && rig.isClosed(subscriber))
     }
 
     @Test("a transaction's message comes before what its client publishes next")
@@ -189,8 +190,8 @@ import Topology
                 ["PUBLISH", "a", "2"],
             ],
             on: rig.connect(1, .plain))
-        #expect(replies.hasSuffix("*2\r\n+OK\r\n:1\r\n:1\r\n"))
-        #expect(rig.take(subscriber) == message("a", "1") + message("a", "2"))
+        expect(replies.hasSuffix("*2\r\n+OK\r\n:1\r\n:1\r\n"))
+        expect(rig.take(subscriber), equals: message("a", "1") + message("a", "2"))
     }
 
     /// When a leader dies with the message of a committed script, its subscribers are disconnected.
@@ -198,18 +199,18 @@ import Topology
         rig.lead(1, group: 2)
         let subscriber = client(["SSUBSCRIBE", "a"])
         rig.deliversBulk = { from, _ in from != 0 }
-        #expect(
-            ask("EVAL", "redis.call('SET', 'k', 1) redis.call('SPUBLISH', 'a', 1)", "0", node: 0)
-                == "")
+        expect(
+            ask("EVAL", "redis.call('SET', 'k', 1) redis.call('SPUBLISH', 'a', 1)", "0", node: 0),
+            equals: "")
         kill(0)
-        #expect(ask("GET", "k") == "$1\r\n1\r\n")
-        #expect(rig.isClosed(subscriber))
+        expect(ask("GET", "k"), equals: "$1\r\n1\r\n")
+        expect(rig.isClosed(subscriber))
         // Once is enough.
         let next = client(["SSUBSCRIBE", "a"])
         rig.deliversBulk = { _, _ in true }
         rig.lead(rig.leader(of: 1) == 1 ? 2 : 1)
         rig.advance(milliseconds: 2000)
-        #expect(!rig.isClosed(next))
+        expect(!rig.isClosed(next))
     }
 
     @Test("a hand-over after a script's message disconnects nobody")
@@ -219,7 +220,7 @@ import Topology
             _ = ask("EVAL", "redis.call('PUBLISH', 'a', 1)", "0")
             rig.lead(leader)
             rig.advance(milliseconds: 1500)
-            #expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
+            expect(rig.take(subscriber) == message("a", "1") && !rig.isClosed(subscriber))
         }
     }
 
@@ -229,8 +230,8 @@ import Topology
         rig.link(applyLevel: ApplyLevel.scripts)
         let client = rig.connect(0, .plain)
         for script in ["redis.call('PUBLISH', 'a', 1)", "redis.acl_check_cmd('PUBLISH', 'a', 1)"] {
-            #expect(rig.run([["EVAL", script, "0"]], on: client).hasPrefix("-ERR"), "\(script)")
-            #expect(ask("EVAL", script, "0") == "$-1\r\n", "\(script)")
+            expect(rig.run([["EVAL", script, "0"]], on: client).hasPrefix("-ERR"), "\(script)")
+            expect(ask("EVAL", script, "0"), equals: "$-1\r\n", "\(script)")
         }
     }
 
@@ -244,11 +245,11 @@ import Topology
         _ = rig.run(
             [["MULTI"], ["RPUSH", "l", "x"], ["SET", "k", "v"], ["EXEC"]],
             on: rig.connect(1, .plain))
-        #expect(rig.take(waiter) == resp(["l", "x"]))
+        expect(rig.take(waiter), equals: resp(["l", "x"]))
         let events = ["rpush", "lpop", "del"].map { message("__keyspace@0__:l", $0) }.joined()
-        #expect(rig.take(subscriber) == events + events)
+        expect(rig.take(subscriber), equals: events + events)
         rig.advance(milliseconds: 500)
-        #expect(Set((0..<3).map { rig.stateHash($0) }).count == 1)
+        expect(Set((0..<3).map { rig.stateHash($0) }).count, equals: 1)
     }
 
     @Test(
@@ -278,7 +279,7 @@ import Topology
         for command in commands { _ = client(command.split(separator: " ").map(String.init)) }
         rig.advance(milliseconds: 500)
         let expected = events.split(separator: " ").map { message("__keyspace@0__:k", String($0)) }
-        #expect(rig.take(subscriber) == expected.joined())
+        expect(rig.take(subscriber), equals: expected.joined())
     }
 
     @Test("an invalidation that overtakes the value that it is about comes again behind it")
@@ -289,37 +290,39 @@ import Topology
         rig.delivers = { _, _, message in message.group != GroupID(2) }
         let waiting = rig.run(
             [["SELECT", "9"], ["SET", "x", "1"], ["SELECT", "0"], ["GET", "k"]], on: reader)
-        #expect(waiting == "+OK\r\n")
+        expect(waiting, equals: "+OK\r\n")
 
-        #expect(ask("SET", "k", "v") == "+OK\r\n")
-        #expect(rig.take(reader) == invalidation(of: "k"))
+        expect(ask("SET", "k", "v"), equals: "+OK\r\n")
+        expect(rig.take(reader), equals: invalidation(of: "k"))
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(rig.take(reader) == "+OK\r\n+OK\r\n_\r\n" + invalidation(of: "k"))
+        expect(rig.take(reader), equals: "+OK\r\n+OK\r\n_\r\n" + invalidation(of: "k"))
     }
 
     @Test("with NOLOOP what is read behind one's own write is tracked")
     func readBehindOwnWrite() {
         let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON", "NOLOOP"])
-        #expect(rig.run([["SET", "k", "1"], ["GET", "k"]], on: reader) == "+OK\r\n$1\r\n1\r\n")
+        expect(
+            rig.run([["SET", "k", "1"], ["GET", "k"]], on: reader), equals: "+OK\r\n$1\r\n1\r\n")
         _ = ask("SET", "k", "2")
-        #expect(rig.take(reader) == invalidation(of: "k"))
+        expect(rig.take(reader), equals: invalidation(of: "k"))
     }
 
     @Test("a message whose copies would fill the memory disconnects its subscribers")
     func tooManyCopies() {
         let subscribers = (0..<130).map { _ in client(["SUBSCRIBE", "b"]) }
-        #expect(ask("PUBLISH", "b", String(repeating: "x", count: 8 << 20), node: 0) == ":0\r\n")
-        #expect(subscribers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
+        expect(
+            ask("PUBLISH", "b", String(repeating: "x", count: 8 << 20), node: 0), equals: ":0\r\n")
+        expect(subscribers.allSatisfy { rig.isClosed($0) && rig.take($0) == "" })
     }
 
     @Test("filling a cache is a `set`") func cacheFill() throws {
         set("notify-keyspace-events", to: "K$")
         let subscriber = client(["SUBSCRIBE", "__keyspace@0__:k"])
         let lines = ask("CACHE.FETCH", "k", "9000").split(separator: "\r\n")
-        let token = try #require(lines.last { $0.hasPrefix(":") }).dropFirst()
+        let token = try require(lines.last { $0.hasPrefix(":") }).dropFirst()
         _ = client(["CACHE.FILL", "k", String(token), "v", "PX", "9000"])
-        #expect(rig.take(subscriber) == message("__keyspace@0__:k", "set"))
+        expect(rig.take(subscriber), equals: message("__keyspace@0__:k", "set"))
     }
 
     @Test("a read of a sharded stream is invalidated at once") func shardedStream() {
@@ -329,8 +332,8 @@ import Topology
                 ["HELLO", "3"], ["CLIENT", "TRACKING", "ON"],
                 ["STREAM.SET", "s", "PARTITIONS", "2", "BY", "f"],
             ], on: reader)
-        #expect(replies.hasSuffix("+OK\r\n+OK\r\n"))
-        #expect(rig.run([["XLEN", "s"]], on: reader).hasSuffix(":0\r\n" + invalidation(of: "s")))
+        expect(replies.hasSuffix("+OK\r\n+OK\r\n"))
+        expect(rig.run([["XLEN", "s"]], on: reader).hasSuffix(":0\r\n" + invalidation(of: "s")))
     }
 
     @Test("a client that waits in BLPOP gets its invalidations")
@@ -338,7 +341,7 @@ import Topology
         let reader = client(
             ["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "k"], ["BLPOP", "l", "0"])
         _ = ask("SET", "k", "v")
-        #expect(rig.take(reader) == invalidation(of: "k"))
+        expect(rig.take(reader), equals: invalidation(of: "k"))
     }
 
     @Test("a REDIRECT target on another node drops its cache after a gap, and after silence")
@@ -349,27 +352,27 @@ import Topology
         let flush = ">2\r\n$10\r\ninvalidate\r\n_\r\n"
         rig.advance(milliseconds: 4000)
         _ = ask("SET", "k", "v")
-        #expect(rig.take(target) == invalidation(of: "k"))
+        expect(rig.take(target), equals: invalidation(of: "k"))
         rig.deliversBulk = { from, to in (from, to) != (2, 1) }
         _ = ask("SET", "lost", "v")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(rig.take(target) == flush && !rig.isClosed(reader))
+        expect(rig.take(target) == flush && !rig.isClosed(reader))
         rig.deliversBulk = { from, to in (from, to) != (2, 1) }
         rig.advance(milliseconds: 2300)
-        #expect(rig.take(target).isEmpty && rig.isClosed(reader))
+        expect(rig.take(target).isEmpty && rig.isClosed(reader))
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(target) == flush)
+        expect(rig.take(target), equals: flush)
     }
 
     @Test("what was read of a leader that is silent is invalidated")
     func silentLeader() {
         let reader = client(["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "k"])
         rig.advance(milliseconds: 10_000)
-        #expect(rig.take(reader) == "")
+        expect(rig.take(reader), equals: "")
         rig.deliversBulk = { _, _ in false }
         rig.advance(milliseconds: 2100)
-        #expect(rig.take(reader) == invalidation(of: "k"))
+        expect(rig.take(reader), equals: invalidation(of: "k"))
     }
 
     @Test(
@@ -382,7 +385,7 @@ import Topology
         rig.crash(1)
         kill(0)
         rig.advance(milliseconds: 6000)
-        #expect(rig.take(writer).hasPrefix("-UNCERTAIN") == (value == "reply"))
-        #expect(rig.isClosed(writer) == (value == "close"))
+        expect(rig.take(writer).hasPrefix("-UNCERTAIN"), equals: (value == "reply"))
+        expect(rig.isClosed(writer), equals: (value == "close"))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Sessions
@@ -31,28 +32,28 @@ private final class BarrierRig {
 
     @Test(arguments: [true, false]) func needsEveryLoopsGrant(isGranted: Bool) {
         rig.barrier.request(into: &rig.services.outbox)
-        #expect(rig.receive(.response(isGranted: isGranted), from: 1) == nil)
-        #expect(!rig.barrier.isAcquired && rig.defers(1))
-        #expect(rig.receive(.response(isGranted: true), from: 2) != nil)
-        #expect(rig.barrier.isAcquired == isGranted && rig.released().isEmpty)
+        expectNil(rig.receive(.response(isGranted: isGranted), from: 1))
+        expect(!rig.barrier.isAcquired && rig.defers(1))
+        expect(rig.receive(.response(isGranted: true), from: 2) != nil)
+        expect(rig.barrier.isAcquired == isGranted && rig.released().isEmpty)
         rig.barrier.release(into: &rig.services.outbox)
-        #expect(rig.released() == [1] && rig.barrier.mayRequest)
+        expect(rig.released() == [1] && rig.barrier.mayRequest)
     }
 
     @Test func clientQueriesWaitForAllHolders() {
-        #expect(!rig.defers(1))
-        #expect(rig.grants(1) && rig.grants(2))
-        #expect(rig.defers(2) && rig.defers(3) && !rig.defers(4, .keyCount))
+        expect(!rig.defers(1))
+        expect(rig.grants(1) && rig.grants(2))
+        expect(rig.defers(2) && rig.defers(3) && !rig.defers(4, .keyCount))
         _ = rig.receive(.release, from: 1)
-        #expect(rig.released().isEmpty)
+        expect(rig.released().isEmpty)
         _ = rig.receive(.release, from: 2)
-        #expect(rig.released() == [2, 3])
+        expect(rig.released(), equals: [2, 3])
     }
 
     @Test func overlappingMigrationsCannotStarveAQuery() {
-        #expect(rig.grants(1) && rig.defers(1))
-        #expect(!rig.grants(2) && !rig.barrier.mayRequest)
+        expect(rig.grants(1) && rig.defers(1))
+        expect(!rig.grants(2) && !rig.barrier.mayRequest)
         _ = rig.receive(.release, from: 1)
-        #expect(rig.released() == [1])
+        expect(rig.released(), equals: [1])
     }
 }

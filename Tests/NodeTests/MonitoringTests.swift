@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -27,20 +28,22 @@ import Testing
     @Test("a restart counts from 0 even above the old value, and late answers add nothing")
     func restart() {
         let answers: [(Int, UInt64)] = [(100, 1), (110, 1), (105, 1), (200, 2), (110, 1), (201, 2)]
-        #expect(totals(answers.map { [sample($0.0, run: $0.1)] }) == [0, 10, 10, 210, 210, 211])
+        expect(
+            totals(answers.map { [sample($0.0, run: $0.1)] }), equals: [0, 10, 10, 210, 210, 211])
     }
 
     @Test("a reset that has reached only one event loop repeats no counts of the other")
     func partialReset() {
         let other = sample(500, run: 7, loop: 1)
-        #expect(totals([[sample(100, run: 1), other], [sample(2, run: 2), other]]) == [0, 2])
+        expect(
+            totals([[sample(100, run: 1), other], [sample(2, run: 2), other]]), equals: [0, 2])
     }
 
     @Test("an older release restarts when its counters fall, or with its upgrade")
     func olderRelease() {
         let answers = [100, 110, 3].map { [sample($0, run: nil)] }
         let upgraded = [sample(4, run: 1), sample(5, run: 2, loop: 1)]
-        #expect(totals(answers + [upgraded]) == [0, 10, 13, 22])
+        expect(totals(answers + [upgraded]), equals: [0, 10, 13, 22])
     }
 
     @Test("the fullest node is the one nearest to its own limit")
@@ -50,9 +53,9 @@ import Testing
             (report.memoryByteCount, report.memoryLimit) = (used, limit)
             return NodeMemory(report)
         }
-        #expect(memory(500, of: 1000).fuller(memory(90, of: 100)).report.memoryLimit == 100)
-        #expect(memory(950, of: 1000).fuller(memory(90, of: 100)).report.memoryLimit == 1000)
-        #expect(memory(5, of: 0).fuller(memory(9, of: 0)).report.memoryByteCount == 9)
+        expect(memory(500, of: 1000).fuller(memory(90, of: 100)).report.memoryLimit, equals: 100)
+        expect(memory(950, of: 1000).fuller(memory(90, of: 100)).report.memoryLimit, equals: 1000)
+        expect(memory(5, of: 0).fuller(memory(9, of: 0)).report.memoryByteCount, equals: 9)
     }
 
     @Test("a proxy tells silent nodes from those that are cut off from the quorum")
@@ -60,15 +63,15 @@ import Testing
         var liveness = NodeLiveness()
         for node in nodes { liveness.linkChanged(node, isUp: true) }
         for _ in 0..<NodeLiveness.missedPollLimit { liveness.notePoll() }
-        #expect(liveness.absent(of: nodes).isEmpty)
+        expect(liveness.absent(of: nodes).isEmpty)
         liveness.noteAnswer(from: nodes[0], isCurrent: true)
         liveness.noteAnswer(from: nodes[1], isCurrent: false)
         liveness.notePoll()
-        #expect(liveness.absent(of: nodes) == [nodes[2]])
-        #expect(liveness.isolated(of: nodes) == [nodes[1]])
+        expect(liveness.absent(of: nodes), equals: [nodes[2]])
+        expect(liveness.isolated(of: nodes), equals: [nodes[1]])
         liveness.linkChanged(nodes[0], isUp: false)
-        #expect(liveness.absent(of: nodes) == [nodes[0], nodes[2]])
-        #expect(liveness.isolated(of: nodes).isEmpty)
+        expect(liveness.absent(of: nodes), equals: [nodes[0], nodes[2]])
+        expect(liveness.isolated(of: nodes).isEmpty)
     }
 
     @Test("a proxy that reconnects repeats no requests, and a silent one has no rate")
@@ -82,8 +85,8 @@ import Testing
                 traffic.record(.init(id: nodes[0], host: "a", activity: activity), now: .zero)
             }
         }
-        #expect(traffic.total(now: .zero).requestRate == 7)
+        expect(traffic.total(now: .zero).requestRate, equals: 7)
         let later = traffic.total(now: Instant.zero.advanced(milliseconds: 4000))
-        #expect(later.requestCount == 35 && later.requestRate == 0)
+        expect(later.requestCount == 35 && later.requestRate == 0)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -38,11 +39,11 @@ import Topology
     private func isUse(
         _ commands: [[String]], run: ([[String]]) -> String, advance: (Int) -> Void
     ) throws -> Bool {
-        #expect(run([["SET", "b", "v"], Self.noTouch]) == "+OK\r\n+OK\r\n")
+        expect(run([["SET", "b", "v"], Self.noTouch]), equals: "+OK\r\n+OK\r\n")
         advance(5000)
-        #expect(!run(commands).split(separator: "\r\n").contains { $0.hasPrefix("-") })
+        expect(!run(commands).split(separator: "\r\n").contains { $0.hasPrefix("-") })
         let reply = run([["OBJECT", "IDLETIME", "b"]])
-        return try #require(Int(reply.dropFirst().dropLast())) < 3
+        return try require(Int(reply.dropFirst().dropLast())) < 3
     }
 
     @Test("holds on each loop of the leader's node", arguments: cases, [0, 1])
@@ -51,7 +52,7 @@ import Topology
         let client = rig.connect(loop: loop, .plain)
         let found = try isUse(
             example.0, run: { rig.run($0, on: client) }, advance: rig.advance(milliseconds:))
-        #expect(found == example.1)
+        expect(found, equals: example.1)
     }
 
     @Test("holds for requests that go to another node", arguments: cases)
@@ -61,8 +62,8 @@ import Topology
         let client = rig.connect(1, .plain)
         let found = try isUse(
             commands, run: { rig.run($0, on: client) }, advance: rig.advance(milliseconds:))
-        #expect(found == expected)
-        #expect(rig.counters(1).forwards > 0)
+        expect(found, equals: expected)
+        expect(rig.counters(1).forwards, above: 0)
     }
 
     @Test("is not sent to a node that couldn't read it") func olderNode() throws {
@@ -71,20 +72,20 @@ import Topology
         let client = rig.connect(1, .plain)
         let found = try isUse(
             [["GET", "b"]], run: { rig.run($0, on: client) }, advance: rig.advance(milliseconds:))
-        #expect(found)
+        expect(found)
     }
 
     @Test("concerns one connection, which has the flag T") func flag() throws {
         let rig = try makeRig()
         let (quiet, other) = (rig.connect(), rig.connect())
-        #expect(rig.run([Self.noTouch, ["CLIENT", "INFO"]], on: quiet).contains(" flags=T "))
+        expect(rig.run([Self.noTouch, ["CLIENT", "INFO"]], on: quiet).contains(" flags=T "))
         _ = rig.run([["SET", "b", "v"]], on: other)
         rig.advance(milliseconds: 5000)
         // Both writes are in one entry.
         rig.receive(resp(["SET", "{b}other", "v"]), on: quiet)
         _ = rig.run([["APPEND", "b", "x"]], on: other)
         let idle = rig.run([["OBJECT", "IDLETIME", "b"]], on: other)
-        #expect(try #require(Int(idle.dropFirst().dropLast())) < 3)
-        #expect(rig.run([["RESET"], ["CLIENT", "INFO"]], on: quiet).contains(" flags=N "))
+        try expect(require(Int(idle.dropFirst().dropLast())), below: 3)
+        expect(rig.run([["RESET"], ["CLIENT", "INFO"]], on: quiet).contains(" flags=N "))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Node
@@ -15,8 +16,8 @@ import Testing
         let reply = OpenReply(.outputInTurn, of: SessionIndex(1), sequence: 2)
         let (destination, session, sequence) = reply.end()
         guard case .outputInTurn = destination else {
-            return #expect(Bool(false), "\(destination)")
+            return expect(Bool(false), "\(destination)")
         }
-        #expect(session == SessionIndex(1) && sequence == 2)
+        expect(session == SessionIndex(1) && sequence == 2)
     }
 }

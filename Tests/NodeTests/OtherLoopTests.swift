@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -15,46 +16,47 @@ import Testing
             [["INCR", "{b}"], ["INCR", "{a}"], ["APPEND", "{b}s", "\(number % 10)"]]
         }
         let replies = (1...50).map { ":\($0)\r\n:\($0)\r\n:\($0)\r\n" }.joined()
-        #expect(rig.run(requests, on: client) == replies)
-        #expect(
-            rig.run([["GET", "{b}"], ["GET", "{a}"]], on: client) == "$2\r\n50\r\n$2\r\n50\r\n")
+        expect(rig.run(requests, on: client), equals: replies)
+        expect(
+            rig.run([["GET", "{b}"], ["GET", "{a}"]], on: client),
+            equals: "$2\r\n50\r\n$2\r\n50\r\n")
     }
 
     @Test("move with their leader, and are done once") func moves() {
         rig.link(applyLevel: ApplyLevel.first)
         let client = rig.connect(0)
-        #expect(rig.run([["INCR", "{b}"]], on: client) == ":1\r\n")
+        expect(rig.run([["INCR", "{b}"]], on: client), equals: ":1\r\n")
         rig.lead(1, group: 1)
-        #expect(rig.run([["INCR", "{b}"]], on: client) == "-MOVED 3300 node1:7000\r\n")
-        #expect(rig.run([["INCR", "{b}"]], on: rig.connect(1)) == ":2\r\n")
+        expect(rig.run([["INCR", "{b}"]], on: client), equals: "-MOVED 3300 node1:7000\r\n")
+        expect(rig.run([["INCR", "{b}"]], on: rig.connect(1)), equals: ":2\r\n")
         rig.lead(0, group: 1)
         rig.advance(milliseconds: 500)
         // The other loop refuses what belongs to its earlier term, and is asked again.
-        #expect(rig.run([["INCR", "{b}"]], on: client) == "")
+        expect(rig.run([["INCR", "{b}"]], on: client), equals: "")
         rig.advance(milliseconds: 100)
-        #expect(rig.take(client) == ":3\r\n")
+        expect(rig.take(client), equals: ":3\r\n")
     }
 
     @Test("can be asked of a replica that doesn't lead") func replicas() {
         rig.link(applyLevel: ApplyLevel.first)
         rig.lead(1, group: 1)
         let before = rig.stateHash(0)
-        #expect(rig.run([["DEBUG", "SPOIL", "{b}7"]], on: rig.connect(0)) == "+OK\r\n")
-        #expect(rig.stateHash(0) != before)
+        expect(rig.run([["DEBUG", "SPOIL", "{b}7"]], on: rig.connect(0)), equals: "+OK\r\n")
+        expect(rig.stateHash(0), differsFrom: before)
     }
 
     @Test("are left alone once the client is gone") func ends() {
         let writer = rig.connect(0)
         let group = ["XGROUP", "CREATE", "{b}s", "g", "0", "MKSTREAM"]
-        #expect(rig.run([group], on: writer) == "+OK\r\n")
+        expect(rig.run([group], on: writer), equals: "+OK\r\n")
         let client = rig.connect(0)
         let read = ["XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "{b}s", ">"]
-        #expect(rig.run([read], on: client) == "")
+        expect(rig.run([read], on: client), equals: "")
         rig.disconnect(client)
         rig.advance(milliseconds: 200)
-        #expect(rig.run([["XADD", "{b}s", "1-1", "k", "v"]], on: writer) == "$3\r\n1-1\r\n")
-        #expect(
-            rig.run([["XPENDING", "{b}s", "g"]], on: writer)
-                == "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n")
+        expect(rig.run([["XADD", "{b}s", "1-1", "k", "v"]], on: writer), equals: "$3\r\n1-1\r\n")
+        expect(
+            rig.run([["XPENDING", "{b}s", "g"]], on: writer),
+            equals: "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n")
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -29,10 +30,10 @@ import Testing
         for number in 0..<3 {
             services.outbox.forward(request(UInt32(number)), [65].span, to: .node(other))
         }
-        #expect(services.takeEffects().isEmpty)
+        expect(services.takeEffects().isEmpty)
         services.outbox.endTurn(now: ComponentRig.now.boot)
         let sent = frames(services.takeEffects())
-        #expect(sent.count == 1 && sent[0].0 == other && sent[0].1 == .forward)
+        expect(sent.count == 1 && sent[0].0 == other && sent[0].1 == .forward)
     }
 
     @Test("replies wait for a link, requests are lost with theirs") func links() {
@@ -46,11 +47,11 @@ import Testing
         services.outbox.linkChanged(
             other, .bulk, isUp: false, takesSizes: true, now: ComponentRig.now)
         services.outbox.endTurn(now: ComponentRig.now.boot)
-        #expect(frames(services.takeEffects()).isEmpty)
+        expect(frames(services.takeEffects()).isEmpty)
         services.outbox.linkChanged(
             other, .bulk, isUp: true, takesSizes: true, now: ComponentRig.now)
         services.outbox.endTurn(now: ComponentRig.now.boot)
-        #expect(frames(services.takeEffects()).map(\.1) == [.forwarded])
+        expect(frames(services.takeEffects()).map(\.1), equals: [.forwarded])
     }
 
     @Test("a reply to an attempt that is over is dropped") func lateReply() {
@@ -64,6 +65,6 @@ import Testing
         var reply = ByteBuffer([43, 13, 10])
         services.outbox.sendReply(&reply, sequence: late.sequence, to: address)
         services.outbox.endTurn(now: ComponentRig.now.boot)
-        #expect(services.takeEffects().isEmpty)
+        expect(services.takeEffects().isEmpty)
     }
 }

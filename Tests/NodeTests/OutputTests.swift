@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Testing
 
@@ -19,17 +20,17 @@ struct OutputTests {
     func closed() throws {
         let rig = try founded()
         let client = rig.connect()
-        #expect(rig.run([["SET", "k", value]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "k", value]], on: client), equals: "+OK\r\n")
         rig.socketByteCount = 0
         _ = rig.run([["GET", "k"]], on: client)
         rig.advance(milliseconds: 4500)
-        #expect(rig.closed.isEmpty)
+        expect(rig.closed.isEmpty)
         rig.advance(milliseconds: 2500)
-        #expect(rig.closed == [client.id])
-        #expect(rig.counters().stalledClients == 1)
+        expect(rig.closed, equals: [client.id])
+        expect(rig.counters().stalledClients, equals: 1)
         rig.socketByteCount = .max
         let other = rig.connect()
-        #expect(rig.run([["STRLEN", "k"]], on: other) == ":60000\r\n")
+        expect(rig.run([["STRLEN", "k"]], on: other), equals: ":60000\r\n")
     }
 
     @Test("a client that takes little at a time, or has little waiting, stays")
@@ -37,7 +38,7 @@ struct OutputTests {
         let rig = try founded()
         let client = rig.connect()
         let idle = rig.connect()
-        #expect(rig.run([["SET", "k", value]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "k", value]], on: client), equals: "+OK\r\n")
         rig.socketByteCount = 0
         _ = rig.run([["GET", "k"]], on: client)
         _ = rig.run([["PING"]], on: idle)
@@ -46,7 +47,7 @@ struct OutputTests {
             rig.advance(milliseconds: 1000)
             rig.sendOutput(of: client.id)
         }
-        #expect(rig.closed.isEmpty)
+        expect(rig.closed.isEmpty)
     }
 
     @Test("a reply that leaves in pieces arrives whole, with what follows")
@@ -57,8 +58,8 @@ struct OutputTests {
         rig.socketByteCount = 7001
         var output = rig.run([["GET", "k"], ["PING"]], on: client)
         let waiting = (reply + "+PONG\r\n").utf8.count - output.utf8.count
-        #expect(waiting > 0)
-        #expect(
+        expect(waiting, above: 0)
+        expect(
             rig.run([["INFO", "clients"]], on: rig.connect())
                 .contains("client_recent_max_output_buffer:\(waiting)\r\n"))
         for round in 0..<20 {
@@ -66,6 +67,6 @@ struct OutputTests {
             rig.sendOutput(of: client.id)
             output += rig.takeReceived(client.id)
         }
-        #expect(output == reply + "+PONG\r\n$1\r\nx\r\n")
+        expect(output, equals: reply + "+PONG\r\n$1\r\nx\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -44,7 +45,7 @@ import Testing
         for _ in 0..<10 {
             let requests = (0..<1 + generator.below(60)).map { _ in Self.request(&generator) }
             let one = requests.map { other.run([$0], on: single) }.joined()
-            #expect(rig.run(requests, on: piped) == one)
+            expect(rig.run(requests, on: piped), equals: one)
         }
     }
 
@@ -74,14 +75,14 @@ import Testing
                 }
             }
             let one = requests.map { other.run([$0], on: single) }.joined()
-            #expect(rig.run(requests, on: piped) == one)
+            expect(rig.run(requests, on: piped), equals: one)
         }
         func counts(_ reply: String) -> [Substring] {
             reply.split { $0 == "," || $0 == "\r\n" }.filter { $0.contains("calls=") }
         }
         let found = counts(rig.run([["INFO", "commandstats"]], on: piped))
-        #expect(found == counts(other.run([["INFO", "commandstats"]], on: single)))
-        #expect(!found.isEmpty)
+        expect(found, equals: counts(other.run([["INFO", "commandstats"]], on: single)))
+        expect(!found.isEmpty)
     }
 
     @Test("are held to what their connection may send, before and after it authenticates")
@@ -90,10 +91,10 @@ import Testing
         rig.found()
         let long = ["MGET"] + Array(repeating: "{k}" + String(repeating: "x", count: 20), count: 12)
         let refused = "-ERR Protocol error: unauthenticated multibulk length\r\n"
-        #expect(rig.run([long, long], on: rig.connect()) == refused)
+        expect(rig.run([long, long], on: rig.connect()), equals: refused)
         let nothing = "*12\r\n" + String(repeating: "$-1\r\n", count: 12)
-        #expect(
-            rig.run([["AUTH", "secret"], long, ["RESET"], long, long], on: rig.connect())
-                == "+OK\r\n" + nothing + "+RESET\r\n" + refused)
+        expect(
+            rig.run([["AUTH", "secret"], long, ["RESET"], long, long], on: rig.connect()),
+            equals: "+OK\r\n" + nothing + "+RESET\r\n" + refused)
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import NodeProtocol
 import Primitives
 import Testing
@@ -18,7 +19,7 @@ import Testing
         rig.crash(0)
         if isCrash { rig.refuseConnections(to: 0) }
         rig.advance(milliseconds: isCrash ? 200 : 620)
-        #expect(rig.leader(of: 1) == 3 - node)
+        expect(rig.leader(of: 1), equals: 3 - node)
     }
 
     @Test("it campaigns without delay if the other's log is shorter") func longerLog() throws {
@@ -28,11 +29,11 @@ import Testing
         proximity.deferringGroups = [GroupID(1)]
         rig.tell(2, .proximity(proximity))
         rig.delivers = { _, to, _ in to != 1 }
-        #expect(rig.run([["SET", "k", "v"]], on: rig.connect(0, .plain)) == "+OK\r\n")
+        expect(rig.run([["SET", "k", "v"]], on: rig.connect(0, .plain)), equals: "+OK\r\n")
         rig.delivers = { _, _, _ in true }
         rig.crash(0)
         rig.advance(milliseconds: 620)
-        #expect(rig.leader(of: 1) == 2)
+        expect(rig.leader(of: 1), equals: 2)
     }
 
     @Test(
@@ -55,9 +56,9 @@ import Testing
         }
         let client = rig.connect(0, .plain)
         let early = rig.run([["SET", "k", String(repeating: "v", count: 5000)]], on: client)
-        #expect(sentCount == partCount)
+        expect(sentCount, equals: partCount)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 250)
-        #expect(early + rig.take(client) == "+OK\r\n")
+        expect(early + rig.take(client), equals: "+OK\r\n")
     }
 }

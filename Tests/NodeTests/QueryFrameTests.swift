@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -111,17 +112,17 @@ import Testing
         switch try? queries.receive(frame, from: ComponentRig.node, now: Self.now, using: &services)
         {
         case nil:
-            #expect(!queries.isIdle, "a rejected frame leaves the query to its timeout")
+            expect(!queries.isIdle, "a rejected frame leaves the query to its timeout")
             return false
         case .asked(let asked, _):
             var (first, second): ([UInt8], [UInt8]) = ([], [])
             asked.encode(into: &first)
             var reader = ByteReader(first)
             try PeerQuery(reading: &reader, now: Self.now).encode(into: &second)
-            #expect(first == second)
+            expect(first, equals: second)
         case .answered(let outcome):
             var sum = own
-            for _ in 0..<2 { sum.add(try #require(outcome.result)) }
+            for _ in 0..<2 { sum.add(try require(outcome.result)) }
             format(sum, &services)
         }
         return true
@@ -131,8 +132,9 @@ import Testing
     private func format(_ result: QueryResult, _ services: inout LoopServices) {
         switch result {
         case .keyspace(let counts):
-            #expect(
-                counts.total(of: .sharded).meanMilliseconds(now: Self.now.wallMilliseconds) >= 0)
+            expect(
+                counts.total(of: .sharded).meanMilliseconds(now: Self.now.wallMilliseconds),
+                atLeast: 0)
         case .report(let report):
             for row in report.calls?.rows ?? [] {
                 _ = LatencyBuckets.percentile(100, of: row.buckets)
@@ -144,7 +146,7 @@ import Testing
             }
         case .slowEntries(let log):
             let ids = log.merged(count: 9).map(\.id)
-            #expect(ids.allSatisfy { $0 <= Int64.max })
+            expect(ids.allSatisfy { $0 <= Int64.max })
         case .denials(let log):
             services.connections.writer.begin(version: .three)
             log.write(newest: 9, now: Self.now.boot, into: &services.connections.writer)
@@ -164,7 +166,7 @@ import Testing
             PeerQuery.encode(answer, into: &frames[1])
             for frame in frames {
                 let isAccepted = try receive(frame, awaiting: query, own: own, &services)
-                #expect(isAccepted, "\(query)")
+                expect(isAccepted, "\(query)")
                 for _ in 0..<5 * frame.count {
                     if try receive(damaged(frame, &generator), awaiting: query, own: own, &services)
                     {
@@ -175,6 +177,6 @@ import Testing
                 }
             }
         }
-        #expect(acceptedCount > 100 && rejectedCount > 100)
+        expect(acceptedCount > 100 && rejectedCount > 100)
     }
 }

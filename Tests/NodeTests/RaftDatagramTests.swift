@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -16,9 +17,9 @@ import Testing
         arguments: [(0, false), (149, false), (150, true), (10_149, true), (10_150, false)])
     func silence(milliseconds: Int, isSent: Bool) {
         var datagrams = RaftDatagrams(heartbeatMilliseconds: 50)
-        #expect(!datagrams.standIn(for: Self.node, now: Self.after(milliseconds)))
+        expect(!datagrams.standIn(for: Self.node, now: Self.after(milliseconds)))
         datagrams.heard(Self.node, now: Self.after(0))
-        #expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)) == isSent)
+        expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)), equals: isSent)
     }
 
     @Test("are sent for a while to a node that has missed shared heartbeats") func unheard() {
@@ -26,15 +27,15 @@ import Testing
         datagrams.noteUnheard(by: Self.node, now: Self.after(0))
         for (milliseconds, isSent) in [(0, true), (299, true), (300, false)] {
             datagrams.heard(Self.node, now: Self.after(milliseconds))
-            #expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)) == isSent)
+            expect(datagrams.standIn(for: Self.node, now: Self.after(milliseconds)), equals: isSent)
         }
     }
 
     @Test("wait for three heartbeats, however long these are") func slowHeartbeats() {
         var datagrams = RaftDatagrams(heartbeatMilliseconds: 10_000)
         datagrams.heard(Self.node, now: Self.after(0))
-        #expect(!datagrams.standIn(for: Self.node, now: Self.after(29_999)))
-        #expect(datagrams.standIn(for: Self.node, now: Self.after(30_000)))
+        expect(!datagrams.standIn(for: Self.node, now: Self.after(29_999)))
+        expect(datagrams.standIn(for: Self.node, now: Self.after(30_000)))
     }
 
     @Test("hold whole messages, in order, but no large one") func packing() {
@@ -52,8 +53,8 @@ import Testing
                 if count + 4 <= 1_100 { small.append(message) }
             }
             let packed = RaftDatagrams.pack(messages)
-            #expect(packed.allSatisfy { 4...1_100 ~= $0.count })
-            #expect(packed.flatMap(Self.messages) == small)
+            expect(packed.allSatisfy { 4...1_100 ~= $0.count })
+            expect(packed.flatMap(Self.messages), equals: small)
         }
     }
 

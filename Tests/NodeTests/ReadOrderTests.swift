@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -12,7 +13,7 @@ import Testing
         rig.link()
         let (reader, writer) = (rig.connect(0, .plain), rig.connect(0, .plain))
         let get = ["GET", "n"]
-        #expect(rig.run([["INCR", "n"]], on: writer) == ":1\r\n")
+        expect(rig.run([["INCR", "n"]], on: writer), equals: ":1\r\n")
         rig.advance(milliseconds: 100)
         var held: [RaftMessage] = []
         rig.delivers = { _, to, message in
@@ -20,13 +21,13 @@ import Testing
             held.append(message)
             return false
         }
-        #expect(rig.run([get, get], on: reader) == "")
+        expect(rig.run([get, get], on: reader), equals: "")
         // These confirm only the first read's round.
         for message in exchange(&held, with: []) { rig.deliver(message) }
-        #expect(rig.run([get], on: reader) == "" && rig.run([["INCR", "n"]], on: writer) == "")
+        expect(rig.run([get], on: reader) == "" && rig.run([["INCR", "n"]], on: writer) == "")
         rig.delivers = { _, _, _ in true }
         for message in held { rig.deliver(message) }
         rig.advance(milliseconds: 500)
-        #expect(rig.take(reader) == "$1\r\n1\r\n$1\r\n2\r\n$1\r\n2\r\n")
+        expect(rig.take(reader), equals: "$1\r\n1\r\n$1\r\n2\r\n$1\r\n2\r\n")
     }
 }

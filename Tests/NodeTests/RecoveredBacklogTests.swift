@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -25,6 +26,6 @@ import Testing
                 floors.append((stored.metadata.index, floor.index))
             }
         }
-        #expect(!floors.isEmpty && floors.allSatisfy { $0.snapshot == $0.backlog })
+        expect(!floors.isEmpty && floors.allSatisfy { $0.snapshot == $0.backlog })
     }
 }

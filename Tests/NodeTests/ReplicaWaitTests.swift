@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -29,10 +30,10 @@ import Testing
                 shard == ShardIndex(2) && followers == 2 ? LogIndex(index) : .zero
             }
         }
-        #expect(due(0, 9) == [])
-        #expect(due(0, 10) == [1])
-        #expect(due(49, 99) == [])
-        #expect(due(50, 99) == [2])
+        expect(due(0, 9), equals: [])
+        expect(due(0, 10), equals: [1])
+        expect(due(49, 99), equals: [])
+        expect(due(50, 99), equals: [2])
     }
 
     @Test("all are looked at when a shard has other members") func members() {
@@ -41,8 +42,8 @@ import Testing
         waits.add(wait(), number: 2)
         waits.shardChanged()
         let now = ComponentRig.now.boot
-        #expect(waits.takeDue(now: now) { _, _ in .zero } == [1, 2])
-        #expect(waits.takeDue(now: now) { _, _ in .zero } == [])
+        expect(waits.takeDue(now: now) { _, _ in .zero }, equals: [1, 2])
+        expect(waits.takeDue(now: now) { _, _ in .zero }, equals: [])
     }
 
     @Test("a wait that ended leaves nothing that a later one would find") func ended() {
@@ -53,16 +54,16 @@ import Testing
             waits.remove(number)
         }
         waits.add(wait(), number: 1001)
-        #expect(waits.takeDue(now: now.advanced(milliseconds: 20)) { _, _ in .zero } == [])
+        expect(waits.takeDue(now: now.advanced(milliseconds: 20)) { _, _ in .zero }, equals: [])
     }
 
     @Test("a time-out longer than a life is no short one") func longTimeout() throws {
         let rig = try LoopRig()
         rig.found()
         let client = rig.connect()
-        #expect(rig.run([["WAIT", "1", "9223372036854775807"]], on: client) == "")
+        expect(rig.run([["WAIT", "1", "9223372036854775807"]], on: client), equals: "")
         rig.advance(milliseconds: 1000)
-        #expect(rig.takeReceived(client.id) == "")
+        expect(rig.takeReceived(client.id), equals: "")
     }
 
     @Test("10,000 clients in WAIT cost nothing in turns that don't concern them") func crowd()
@@ -83,10 +84,10 @@ import Testing
         let before = rig.counters()
         for number in 0..<100 { _ = rig.run([["SET", "a", "\(number)"]], on: other) }
         let after = rig.counters()
-        #expect(after.waitChecks == before.waitChecks)
-        #expect(after.resumptions == before.resumptions)
-        #expect(rig.takeReceived(waiting[5].id) == "+OK\r\n")
+        expect(after.waitChecks, equals: before.waitChecks)
+        expect(after.resumptions, equals: before.resumptions)
+        expect(rig.takeReceived(waiting[5].id), equals: "+OK\r\n")
         rig.disconnect(waiting[5])
-        #expect(rig.run([["INFO", "clients"]], on: other).contains("blocked_clients:9999\r\n"))
+        expect(rig.run([["INFO", "clients"]], on: other).contains("blocked_clients:9999\r\n"))
     }
 }

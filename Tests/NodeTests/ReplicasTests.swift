@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Primitives
 import RESP
@@ -90,35 +91,35 @@ private struct ReplicasRig: ~Copyable {
         rig.isDiskAtWork = false
         guard case .accepted? = rig.perform(["SET", "key", "value"], for: client),
             case .accepted? = rig.perform(["GET", "key"], for: client)
-        else { return #expect(Bool(false), "not accepted") }
+        else { return expect(Bool(false), "not accepted") }
         rig.advance(milliseconds: 100)
-        #expect(rig.services.takeOutput(of: client) == "")
+        expect(rig.services.takeOutput(of: client), equals: "")
         rig.isDiskAtWork = true
         rig.advance(milliseconds: 50)
-        #expect(rig.services.takeOutput(of: client) == "+OK\r\n$5\r\nvalue\r\n")
+        expect(rig.services.takeOutput(of: client), equals: "+OK\r\n$5\r\nvalue\r\n")
     }
 
     @Test("a read without a write before it is answered at once") func read() throws {
         var rig = try ReplicasRig()
         let client = rig.services.connect()
         guard case .executed? = rig.perform(["GET", "key"], for: client) else {
-            return #expect(Bool(false), "not executed")
+            return expect(Bool(false), "not executed")
         }
-        #expect(rig.services.takeOutput(of: client) == "$-1\r\n")
+        expect(rig.services.takeOutput(of: client), equals: "$-1\r\n")
     }
 
     @Test("removing all keys ends in an event for each shard") func flush() throws {
         var rig = try ReplicasRig()
         let count = rig.replicas.flushShards(
             for: 7, now: ComponentRig.later(2000), using: &rig.services)
-        #expect(count == 2)
+        expect(count, equals: 2)
         rig.advance(milliseconds: 50)
         let events = rig.replicas.takeEvents()
         for event in events {
             guard case .shardDone(gather: 7) = event else {
-                return #expect(Bool(false), "\(event)")
+                return expect(Bool(false), "\(event)")
             }
         }
-        #expect(events.count == 2)
+        expect(events.count, equals: 2)
     }
 }

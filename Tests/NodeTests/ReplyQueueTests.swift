@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -35,16 +36,16 @@ import Testing
             let head = owed.first.map { Int($0) } ?? replies.count
             let ready = replies.indices.dropFirst(head).filter { !owed.contains(UInt64($0)) }
             let (sent, readyByteCount) = ([UInt8](copying: output.span), queue.readyByteCount)
-            #expect(chunks + sent == replies[..<head].flatMap { $0 })
-            #expect(readyByteCount == ready.reduce(0) { $0 + replies[$1].count })
+            expect(chunks + sent, equals: replies[..<head].flatMap { $0 })
+            expect(readyByteCount, equals: ready.reduce(0) { $0 + replies[$1].count })
             var waiting: [UInt64] = []
             for sequence in 0...UInt64(replies.count) where queue.isWaiting(sequence) {
                 waiting.append(sequence)
             }
-            #expect(waiting == owed)
+            expect(waiting, equals: owed)
         }
         let held = queue.heldByteCount
-        #expect(held == 0)
+        expect(held, equals: 0)
     }
 
     @Test("take memory only until they have left, though one is always pending") func memory() {
@@ -63,10 +64,10 @@ import Testing
                 [byte]
                 + (number > 0 ? Array(repeating: UInt8((number - 1) % 251), count: 1000) : [])
             let held = queue.heldByteCount
-            #expect(held <= 1 << 18)
+            expect(held, atMost: 1 << 18)
         }
         let sent = output.take()
-        #expect(sent == expected)
+        expect(sent, equals: expected)
     }
 }
 

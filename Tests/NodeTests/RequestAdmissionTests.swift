@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Node
@@ -7,25 +8,25 @@ import Testing
         var admission = RequestAdmission(
             hasSocket: true, isAuthenticated: false, isInTransaction: true, isServing: false,
             needsScreening: true, clusterLevel: 2)
-        #expect(admission.verdict(level: 3) == .unauthenticated)
-        #expect(admission.verdict(level: 3, needsAuthentication: false) == .notServing)
+        expect(admission.verdict(level: 3), equals: .unauthenticated)
+        expect(admission.verdict(level: 3, needsAuthentication: false), equals: .notServing)
         admission.isAuthenticated = true
-        #expect(admission.verdict(level: 3) == .notServing)
-        #expect(admission.verdict(level: 3, runsWhileLoading: true) == .awaitsLevel)
+        expect(admission.verdict(level: 3), equals: .notServing)
+        expect(admission.verdict(level: 3, runsWhileLoading: true), equals: .awaitsLevel)
         admission.isServing = true
-        #expect(admission.verdict(level: 3) == .awaitsLevel)
+        expect(admission.verdict(level: 3), equals: .awaitsLevel)
         admission.clusterLevel = 3
-        #expect(admission.verdict(level: 3) == .needsScreening)
+        expect(admission.verdict(level: 3), equals: .needsScreening)
         admission.needsScreening = false
-        #expect(admission.verdict(level: 3) == .inTransaction)
+        expect(admission.verdict(level: 3), equals: .inTransaction)
         admission.isInTransaction = false
-        #expect(admission.verdict(level: 3) == .admitted)
+        expect(admission.verdict(level: 3), equals: .admitted)
     }
 
     @Test func forwardedRequestsRunWhileTheNodeRefusesItsOwnClients() {
         let admission = RequestAdmission(
             hasSocket: false, isAuthenticated: true, isInTransaction: false, isServing: false,
             needsScreening: false, clusterLevel: 1)
-        #expect(admission.verdict(level: 1) == .admitted)
+        expect(admission.verdict(level: 1), equals: .admitted)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import NodeProtocol
 import Primitives
@@ -22,6 +23,6 @@ import Testing
         let executor = CommandExecutor(
             LoopSettings(nodeID: NodeID(1), journal: JournalSettings()), seed: 0)
         executor.classify(Request(bytes: bytes.span, frame: frame), byteLimit: 100, &hints)
-        #expect(hints.path == path)
+        expect(hints.path, equals: path)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -44,7 +45,7 @@ private final class ScatterRig {
     func answer(_ texts: String..., in carrier: SessionIndex? = nil) throws {
         let carrier = carrier ?? carriers[0]
         for text in texts {
-            let position = try #require(tickets.firstIndex { $0.session.index == carrier })
+            let position = try require(tickets.firstIndex { $0.session.index == carrier })
             let reply = services.connections.beginReply(tickets.remove(at: position))
             services.connections.writer.raw(Array((text + "\r\n").utf8))
             services.endReply(reply)
@@ -59,7 +60,7 @@ private final class ScatterRig {
         perform(.close(gathers.disconnect(client, services.connections)))
         services.connections.remove(client)
         let next = services.connect(.plain)
-        #expect(next == client)
+        expect(next, equals: client)
     }
 
     func waitReason(before step: PartitionStep, sequence: UInt64? = nil) -> WaitReason? {
@@ -124,12 +125,12 @@ private func part(_ name: String) -> PartitionRequest {
     @Test("MGET asks each slot once, and answers in key order after the last reply")
     func values() throws {
         rig.scatter(mget)
-        #expect(rig.sent == [resp(["MGET", "b"]) + resp(["MGET", "{a}1", "{a}2"])])
+        expect(rig.sent, equals: [resp(["MGET", "b"]) + resp(["MGET", "{a}1", "{a}2"])])
         try rig.answer("*1\r\n:2")
-        #expect(rig.hasRound && rig.output().isEmpty)
+        expect(rig.hasRound && rig.output().isEmpty)
         try rig.answer("*2\r\n:1\r\n:3")
-        #expect(rig.output() == "*3\r\n:1\r\n:2\r\n:3\r\n")
-        #expect(!rig.hasRound)
+        expect(rig.output(), equals: "*3\r\n:1\r\n:2\r\n:3\r\n")
+        expect(!rig.hasRound)
     }
 
     @Test("a carrier is reused unless it has seen an error", arguments: [false, true])
@@ -137,15 +138,15 @@ private func part(_ name: String) -> PartitionRequest {
         rig.scatter(mget)
         try rig.answer(fails ? "-TRYAGAIN" : "*1\r\n:2", "*2\r\n:1\r\n:3")
         rig.scatter(mget)
-        #expect(rig.openedCount == (fails ? 2 : 1))
-        #expect(rig.closed.count == (fails ? 1 : 0))
+        expect(rig.openedCount, equals: (fails ? 2 : 1))
+        expect(rig.closed.count, equals: (fails ? 1 : 0))
     }
 
     @Test("a partial failure is uncertain only for a write", arguments: [false, true])
     func partialFailure(isWrite: Bool) throws {
         rig.scatter(ScatterPlan([part("A"), part("B")], isWrite ? .changes : .sum))
         try rig.answer(":1", "-OOM")
-        #expect(rig.output().hasPrefix(isWrite ? "-UNCERTAIN" : "-OOM"))
+        expect(rig.output().hasPrefix(isWrite ? "-UNCERTAIN" : "-OOM"))
     }
 
     @Test("steps get RESP3 replies, and a final request uses the client's protocol")
@@ -155,10 +156,10 @@ private func part(_ name: String) -> PartitionRequest {
         let first = rig.services.connections[rig.carriers[0]].version
         try rig.answer(":1", "_")
         let second = rig.services.connections[rig.carriers[0]].version
-        #expect([first, second] == [.three, .two])
-        #expect(rig.sent == [resp(["C2"])])
+        expect([first, second], equals: [.three, .two])
+        expect(rig.sent, equals: [resp(["C2"])])
         try rig.answer("+last")
-        #expect(rig.output() == "+last\r\n" && rig.closed.count == 2)
+        expect(rig.output() == "+last\r\n" && rig.closed.count == 2)
     }
 
     @Test(
@@ -167,7 +168,7 @@ private func part(_ name: String) -> PartitionRequest {
     func replyLimit(command: String) throws {
         rig.take(.ask([part("A")]) { _, _ in .answer(.integer(1)) }, command: command)
         try rig.answer("+" + String(repeating: "x", count: 100))
-        #expect(rig.output().hasPrefix(command == "XRANGE" ? "-" : ":1"))
+        expect(rig.output().hasPrefix(command == "XRANGE" ? "-" : ":1"))
     }
 
     @Test("a command on all shards is planned again, once, if their number has changed")
@@ -180,7 +181,7 @@ private func part(_ name: String) -> PartitionRequest {
         _ = rig.services.cluster.follow(state)
         try rig.answer(":100")
         try rig.answer(":1", ":2")
-        #expect(rig.output() == ":3\r\n")
+        expect(rig.output(), equals: ":3\r\n")
     }
 
     @Test("a command whose stream is no longer sharded is sent unchanged") func ordinaryKey() throws
@@ -188,7 +189,7 @@ private func part(_ name: String) -> PartitionRequest {
         let request = resp(["XLEN", "s"])
         rig.take(.startAgain, retry: .asOrdinaryKey(Array(request.utf8), keyIndex: 1, at: .none))
         try rig.answer(":4")
-        #expect(rig.sent == [request] && rig.output() == ":4\r\n")
+        expect(rig.sent == [request] && rig.output() == ":4\r\n")
     }
 
     // MARK: Blocking and cancellation
@@ -196,9 +197,9 @@ private func part(_ name: String) -> PartitionRequest {
     @Test("the first reply wins a race and closes all its carriers") func raceWinner() throws {
         rig.take(race)
         try rig.answer("+ready", in: rig.carriers[1])
-        #expect(rig.output() == ":1\r\n" && rig.closed == rig.carriers && !rig.hasRound)
+        expect(rig.output() == ":1\r\n" && rig.closed == rig.carriers && !rig.hasRound)
         let late = rig.gathers.takeReplies(of: rig.carriers[0], using: &rig.services)
-        #expect(late == nil)
+        expectNil(late)
     }
 
     @Test(
@@ -209,13 +210,13 @@ private func part(_ name: String) -> PartitionRequest {
         for fanOut in rig.gathers.cancelBlocked(of: rig.reference) {
             fanOut.unblock(ending, using: &rig.services)
         }
-        #expect(rig.output().hasPrefix(reply) && !rig.hasRound)
+        expect(rig.output().hasPrefix(reply) && !rig.hasRound)
     }
 
     @Test("a disconnect cancels a race") func disconnectWhileBlocked() {
         rig.take(race)
         rig.reconnect()
-        #expect(rig.closed.count == 2)
+        expect(rig.closed.count, equals: 2)
     }
 
     @Test(
@@ -225,9 +226,9 @@ private func part(_ name: String) -> PartitionRequest {
         let second = PartitionStep.ask([part("B")]) { _, _ in .answer(.null) }
         rig.take(.ask([part("A")]) { _, _ in second }, command: command)
         rig.reconnect()
-        #expect(rig.closed.isEmpty && !rig.hasRound)
+        expect(rig.closed.isEmpty && !rig.hasRound)
         try rig.answer(":1")
-        #expect(rig.sent == [resp([command == "DEL" ? "B" : "A"])])
+        expect(rig.sent, equals: [resp([command == "DEL" ? "B" : "A"])])
     }
 
     // MARK: Pipelines
@@ -235,11 +236,11 @@ private func part(_ name: String) -> PartitionRequest {
     @Test("a pipeline shares one carrier, and keeps reply order when a partition is gone")
     func pipeline() throws {
         for _ in 0..<3 { rig.take(pass) }
-        #expect(rig.openedCount == 1)
+        expect(rig.openedCount, equals: 1)
         try rig.answer(":1", "-GONE partition", ":3")
-        #expect(rig.output() == ":1\r\n")
+        expect(rig.output(), equals: ":1\r\n")
         try rig.answer(":2")
-        #expect(rig.output() == ":2\r\n:3\r\n" && rig.closed == rig.carriers)
+        expect(rig.output() == ":2\r\n:3\r\n" && rig.closed == rig.carriers)
     }
 
     @Test("a disconnected client's pipeline drains, and the next client gets its own")
@@ -248,25 +249,25 @@ private func part(_ name: String) -> PartitionRequest {
         let old = rig.carriers[0]
         rig.reconnect()
         rig.take(pass)
-        #expect(rig.closed.isEmpty && rig.openedCount == 2)
+        expect(rig.closed.isEmpty && rig.openedCount == 2)
         try rig.answer(":1", in: old)
         try rig.answer(":2")
-        #expect(rig.closed == [old] && rig.output() == ":2\r\n")
+        expect(rig.closed == [old] && rig.output() == ":2\r\n")
         rig.reconnect()
-        #expect(rig.closed == [old] + rig.carriers)
+        expect(rig.closed, equals: [old] + rig.carriers)
     }
 
     @Test("rounds and pipelined requests of one client don't overtake each other") func order()
         throws
     {
         rig.take(pass)
-        #expect(rig.waitReason(before: pass) == nil)
-        #expect(rig.waitReason(before: race) == .replies)
-        #expect(rig.waitReason(before: race, sequence: 1) == .turn)
+        expectNil(rig.waitReason(before: pass))
+        expect(rig.waitReason(before: race), equals: .replies)
+        expect(rig.waitReason(before: race, sequence: 1), equals: .turn)
         try rig.answer(":1")
-        #expect(rig.waitReason(before: race, sequence: 1) == nil)
+        expectNil(rig.waitReason(before: race, sequence: 1))
         rig.take(race)
-        #expect(rig.waitReason(before: pass) == .replies)
+        expect(rig.waitReason(before: pass), equals: .replies)
     }
 
     // MARK: Queries
@@ -274,9 +275,9 @@ private func part(_ name: String) -> PartitionRequest {
     @Test("a query is finished when every loop has answered") func sum() {
         let number = rig.gathers.begin(
             .keyCount, for: .client(rig.ticket()), asksOtherLoops: true, using: &rig.services)
-        #expect(rig.finish(number, .count(1)) == nil && rig.finish(number, .count(2)) == nil)
+        expect(rig.finish(number, .count(1)) == nil && rig.finish(number, .count(2)) == nil)
         guard case .count(6)? = rig.finish(number, .count(3))?.result, rig.gathers.queryCount == 0
-        else { return #expect(Bool(false), "not finished with the sum") }
+        else { return expect(Bool(false), "not finished with the sum") }
     }
 
     @Test(
@@ -286,17 +287,18 @@ private func part(_ name: String) -> PartitionRequest {
         let number = rig.gathers.begin(
             .flush, for: .client(rig.ticket()), asksOtherLoops: false, using: &rig.services)
         rig.gathers.addParts(2, to: number)
-        #expect(rig.finish(number, mayBeDone: hasChanged) == nil)
-        #expect(rig.finish(number, failure: "MISCONF") == nil)
-        #expect(
-            rig.finish(number)?.error == (hasChanged ? CommandError.partlyDone.text : "MISCONF"))
+        expectNil(rig.finish(number, mayBeDone: hasChanged))
+        expectNil(rig.finish(number, failure: "MISCONF"))
+        expect(
+            rig.finish(number)?.error,
+            equals: (hasChanged ? CommandError.partlyDone.text : "MISCONF"))
     }
 
     @Test("another loop's query is answered to that loop") func otherLoop() {
         let number = rig.gathers.begin(
             .keyCount, for: .loop(1, number: 77), asksOtherLoops: false, using: &rig.services)
-        #expect(rig.finish(number, .count(4)) == nil)
+        expectNil(rig.finish(number, .count(4)))
         guard case .relay(.answer(77, .count(4), nil, false), 1)? = rig.services.takeEffects().first
-        else { return #expect(Bool(false), "not answered") }
+        else { return expect(Bool(false), "not answered") }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -26,7 +27,7 @@ import Testing
 
     private func connect(_ rig: ClusterRig, node: Int, database: Int) -> ClusterRig.Client {
         let client = rig.connect(node, .plain)
-        #expect(rig.run([["SELECT", "\(database)"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SELECT", "\(database)"]], on: client), equals: "+OK\r\n")
         return client
     }
 
@@ -42,7 +43,7 @@ import Testing
     private func startWaitingLoad(_ rig: ClusterRig) -> ClusterRig.Client {
         let client = connect(rig, node: 0, database: 0)
         rig.deliversBulk = { _, _ in false }
-        #expect(ask(rig, ["EVAL", Self.load, "0", "50"], on: client) == "")
+        expect(ask(rig, ["EVAL", Self.load, "0", "50"], on: client), equals: "")
         return client
     }
 
@@ -50,7 +51,7 @@ import Testing
         rig.advance(milliseconds: 500)
         for group: UInt32 in [1, 2] {
             let hashes = (0..<3).map { rig.stateHash($0, group: group) }
-            #expect(hashes[0] != nil && hashes.allSatisfy { $0 == hashes[0] }, "group \(group)")
+            expect(hashes[0] != nil && hashes.allSatisfy { $0 == hashes[0] }, "group \(group)")
         }
     }
 
@@ -63,15 +64,15 @@ import Testing
         ]
         let script = "return redis.call('SETRANGE', 'k', ARGV[1], 'x')"
         let filler = connect(rig, node: 0, database: 1)
-        #expect(ask(rig, ["SETRANGE", "k", "90000000", "x"], on: filler) == ":90000001\r\n")
+        expect(ask(rig, ["SETRANGE", "k", "90000000", "x"], on: filler), equals: ":90000001\r\n")
         // The forecast expects a small script.
         for client in clients {
-            #expect(ask(rig, ["EVAL", script, "0", "0"], on: client) == ":1\r\n")
+            expect(ask(rig, ["EVAL", script, "0", "0"], on: client), equals: ":1\r\n")
         }
         for client in clients { rig.receive([["EVAL", script, "0", "20000000"]], on: client) }
         rig.advance(milliseconds: 2000)
         let replies = clients.map { String(rig.take($0).prefix(4)) }.sorted()
-        #expect(replies == ["-OOM", ":200"])
+        expect(replies, equals: ["-OOM", ":200"])
         expectEqualStates(rig)
     }
 
@@ -82,8 +83,9 @@ import Testing
         let reply = ask(
             rig, ["INCR", "runs"], load, ["GET", "runs"], ["MULTI"], ["INCR", "runs"], load,
             ["INCR", "runs"], ["EXEC"], ["INCR", "runs"], on: connect(rig, node: 1, database: 0))
-        #expect(
-            reply == ":1\r\n:2\r\n$1\r\n2\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
+        expect(
+            reply,
+            equals: ":1\r\n:2\r\n$1\r\n2\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
                 + "*3\r\n:3\r\n:4\r\n:5\r\n:6\r\n")
         expectEqualStates(rig)
     }
@@ -96,18 +98,19 @@ import Testing
         let client = connect(rig, node: 0, database: 0)
         let filler = connect(rig, node: 0, database: 8)
         let (count, load) = (["INCR", "runs"], ["EVAL", Self.load, "0", "50"])
-        #expect(ask(rig, ["EVAL", Self.load, "0", "0"], on: client) == ":1\r\n")
+        expect(ask(rig, ["EVAL", Self.load, "0", "0"], on: client), equals: ":1\r\n")
         let fill = ["EVAL", "return redis.call('SETRANGE', 'k', ARGV[1], 'x')", "0"]
-        #expect(ask(rig, fill + ["0"], on: filler) == ":1\r\n")
+        expect(ask(rig, fill + ["0"], on: filler), equals: ":1\r\n")
         rig.deliversBulk = { _, _ in false }
         _ = ask(rig, fill + ["5000000"], on: filler)
         _ = ask(rig, ["MULTI"], beginsWithScript ? load : count, load, count, ["EXEC"], on: client)
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 2000)
-        #expect(rig.take(filler) == ":5000001\r\n")
+        expect(rig.take(filler), equals: ":5000001\r\n")
         let reply = rig.take(client)
-        #expect(reply.hasPrefix(beginsWithScript ? "-EXECABORT" : "*3\r\n:2\r\n:3\r\n:4\r\n"))
-        #expect(ask(rig, ["GET", "runs"], on: client) == "$1\r\n\(beginsWithScript ? 1 : 4)\r\n")
+        expect(reply.hasPrefix(beginsWithScript ? "-EXECABORT" : "*3\r\n:2\r\n:3\r\n:4\r\n"))
+        expect(
+            ask(rig, ["GET", "runs"], on: client), equals: "$1\r\n\(beginsWithScript ? 1 : 4)\r\n")
         expectEqualStates(rig)
     }
 
@@ -116,13 +119,13 @@ import Testing
         let reader = connect(rig, node: 0, database: 0)
         _ = startWaitingLoad(rig)
         rig.advance(milliseconds: 5500)
-        #expect(ask(rig, ["GET", "runs"], on: reader) == "")
+        expect(ask(rig, ["GET", "runs"], on: reader), equals: "")
         (rig.holdsJobs, rig.deliversBulk) = (true, { _, _ in true })
         rig.advance(milliseconds: 500)
         rig.holdsJobs = false
         rig.finishJobs()
         rig.advance(milliseconds: 300)
-        #expect(rig.take(reader) == "$1\r\n1\r\n")
+        expect(rig.take(reader), equals: "$1\r\n1\r\n")
     }
 
     @Test("a transaction that waits in its middle shows nothing meanwhile") func isolation() throws
@@ -134,10 +137,10 @@ import Testing
         rig.deliversBulk = { _, _ in false }
         _ = ask(
             rig, ["MULTI"], ["INCR", "runs"], ["EVAL", Self.load, "0", "50"], ["EXEC"], on: writer)
-        #expect(ask(rig, ["GET", "runs"], on: reader) == "")
+        expect(ask(rig, ["GET", "runs"], on: reader), equals: "")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 500)
-        #expect(rig.take(writer) == "*2\r\n:1\r\n:2\r\n" && rig.take(reader) == "$1\r\n2\r\n")
+        expect(rig.take(writer) == "*2\r\n:1\r\n:2\r\n" && rig.take(reader) == "$1\r\n2\r\n")
     }
 
     @Test("the next leader logs the grant, and a restart replays it") func failover() throws {
@@ -148,7 +151,7 @@ import Testing
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 3000)
         let client = connect(rig, node: 1, database: 0)
-        #expect(ask(rig, ["GET", "runs"], ["DBSIZE"], on: client) == "$1\r\n1\r\n:51\r\n")
+        expect(ask(rig, ["GET", "runs"], ["DBSIZE"], on: client), equals: "$1\r\n1\r\n:51\r\n")
         try rig.start(0)
         rig.crash(2)
         try rig.start(2)
@@ -168,7 +171,7 @@ import Testing
         }
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.take(loader) == ":1\r\n")
+        expect(rig.take(loader), equals: ":1\r\n")
         rig.crash(1)
         try rig.start(1)
         rig.advance(milliseconds: 2000)
@@ -201,8 +204,8 @@ import Testing
         rig.deliversBulk = { _, _ in true }
         try rig.start(2)
         rig.advance(milliseconds: 5000)
-        #expect(rig.counters(2).snapshotsInstalled > 0)
-        #expect(rig.take(loader) == ":1\r\n")
+        expect(rig.counters(2).snapshotsInstalled, above: 0)
+        expect(rig.take(loader), equals: ":1\r\n")
     }
 
     @Test("a shard that can't get its grant holds up no other") func lapse() throws {
@@ -215,7 +218,7 @@ import Testing
         let client = connect(rig, node: 1, database: 8)
         _ = rig.run([["EVAL", Self.load, "0", "50"]], on: client)
         rig.advance(milliseconds: 3000)
-        #expect(rig.take(client) == ":1\r\n")
+        expect(rig.take(client), equals: ":1\r\n")
     }
 
     @Test("running scripts don't lower another script's limit") func undividedLimit() throws {
@@ -231,6 +234,6 @@ import Testing
         rig.holdsJobs = false
         rig.finishJobs()
         rig.advance(milliseconds: 300)
-        #expect(rig.take(client) == ":110000001\r\n")
+        expect(rig.take(client), equals: ":110000001\r\n")
     }
 }

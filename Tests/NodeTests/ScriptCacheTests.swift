@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -30,7 +31,7 @@ import Topology
         return rig.run(commands, on: client)
     }
 
-    private func flush() { #expect(ask(["SCRIPT", "FLUSH"], node: 2) == "+OK\r\n") }
+    private func flush() { expect(ask(["SCRIPT", "FLUSH"], node: 2), equals: "+OK\r\n") }
 
     private func flood(_ numbers: Range<Int>, node: Int) {
         let client = rig.connect(node, .plain)
@@ -46,36 +47,36 @@ import Topology
         let replies = ask(
             ["EVAL" + suffix, "return 1", "0"], ["SELECT", "9"], ["INCRBY", "n", "5"],
             ["EVALSHA" + suffix, sha.uppercased(), "0"], ["INCR", "n"])
-        #expect(replies == ":1\r\n+OK\r\n:5\r\n:1\r\n:6\r\n")
+        expect(replies, equals: ":1\r\n+OK\r\n:5\r\n:1\r\n:6\r\n")
     }
 
     @Test("other loops and the cluster port know it", arguments: [false, true])
     func otherLoop(asksExists: Bool) {
-        #expect(ask(eval, node: 0) == one)
+        expect(ask(eval, node: 0), equals: one)
         let request = asksExists ? ["SCRIPT", "EXISTS", sha, "x"] : ["EVALSHA", sha, "1", "{a}"]
-        #expect(
-            rig.run([request], on: rig.connect(0, loop: 1))
-                == (asksExists ? "*2\r\n:1\r\n:0\r\n" : one))
+        expect(
+            rig.run([request], on: rig.connect(0, loop: 1)),
+            equals: (asksExists ? "*2\r\n:1\r\n:0\r\n" : one))
     }
 
     @Test("a transaction runs whole, once, and is counted as the client sent it") func transaction()
     {
-        #expect(ask(eval, node: 0) == one)
+        expect(ask(eval, node: 0), equals: one)
         for _ in 0..<2 {
             let replies = ask(
                 ["MULTI"], ["ONCE", "o", "PX", "9000"], ["INCR", "n"], evalsha, ["EXEC"],
                 database: 9, node: 0)
-            #expect(replies.hasSuffix("*3\r\n+OK\r\n:1\r\n:1\r\n"))
+            expect(replies.hasSuffix("*3\r\n+OK\r\n:1\r\n:1\r\n"))
         }
         let info = ask(["INFO", "commandstats"], node: 0)
-        #expect(info.contains("cmdstat_eval:calls=1,") && info.contains("cmdstat_evalsha:calls=1,"))
-        #expect(!info.contains("cmdstat_script"))
+        expect(info.contains("cmdstat_eval:calls=1,") && info.contains("cmdstat_evalsha:calls=1,"))
+        expect(!info.contains("cmdstat_script"))
     }
 
     @Test("a transaction knows its own scripts", arguments: ["EVAL", "EVAL_RO"])
     func ownScript(name: String) {
         flush()
-        #expect(
+        expect(
             ask(["MULTI"], [name, "return 1", "0"], evalsha, ["EXEC"]).hasSuffix(
                 "*2\r\n" + one + one))
     }
@@ -85,73 +86,75 @@ import Topology
         ["EVAL", "EVAL_RO"])
     func flushed(pause: Int, name: String) {
         for isUsed in [false, true, true] {
-            #expect(ask([name, "return 1", "0"]) == one)
-            if isUsed { #expect(ask(evalsha, database: 9, loop: 1) == one) }
+            expect(ask([name, "return 1", "0"]), equals: one)
+            if isUsed { expect(ask(evalsha, database: 9, loop: 1), equals: one) }
             flush()
             rig.advance(milliseconds: pause)
-            #expect(
-                ask(evalsha, ["SCRIPT", "EXISTS", sha], database: 9, loop: 1) == noScript
+            expect(
+                ask(evalsha, ["SCRIPT", "EXISTS", sha], database: 9, loop: 1),
+                equals: noScript
                     + "*1\r\n:0\r\n")
         }
     }
 
     @Test("a snapshot keeps the time of a flush") func snapshot() {
         rig.delivers = { from, to, _ in from != 2 && to != 2 }
-        #expect(ask(eval, ["SCRIPT", "FLUSH"]) == one + "+OK\r\n")
+        expect(ask(eval, ["SCRIPT", "FLUSH"]), equals: one + "+OK\r\n")
         for _ in 0..<12 { _ = ask(["SET", "k", String(repeating: "v", count: 2000)], database: 9) }
         rig.advance(milliseconds: 100)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 1000)
-        #expect(rig.counters(2).snapshotsInstalled >= 1)
+        expect(rig.counters(2).snapshotsInstalled, atLeast: 1)
         rig.lead(2, group: 2)
         rig.advance(milliseconds: 300)
-        #expect(ask(evalsha, database: 9) == noScript)
-        #expect(rig.stateHash(2, group: 2) == rig.stateHash(0, group: 2))
+        expect(ask(evalsha, database: 9), equals: noScript)
+        expect(rig.stateHash(2, group: 2), equals: rig.stateHash(0, group: 2))
     }
 
     @Test("a script that doesn't compile stays unknown") func invalid() {
         let sha = "11f6ad8ec52a2984abaafd7c3b516503785c2072"
-        #expect(ask(["EVAL", "x", "0"]).hasPrefix("-ERR"))
-        #expect(
-            ask(["EVALSHA", sha, "0"], ["SCRIPT", "EXISTS", sha], database: 9) == noScript
+        expect(ask(["EVAL", "x", "0"]).hasPrefix("-ERR"))
+        expect(
+            ask(["EVALSHA", sha, "0"], ["SCRIPT", "EXISTS", sha], database: 9),
+            equals: noScript
                 + "*1\r\n:0\r\n")
     }
 
     @Test("the text enters a shard's log once") func loggedOnce() {
         let read = ["EVALSHA_RO", sha, "0"]
-        #expect(ask(eval) == one && ask(read, database: 9) == one)
+        expect(ask(eval) == one && ask(read, database: 9) == one)
         let index = rig.inspect(0, group: 2)?.appliedIndex
         for loop in [0, 1] {
-            #expect(ask(eval) == one && ask(read, database: 9, loop: loop) == one)
+            expect(ask(eval) == one && ask(read, database: 9, loop: loop) == one)
         }
-        #expect(rig.inspect(0, group: 2)?.appliedIndex == index)
+        expect(rig.inspect(0, group: 2)?.appliedIndex, equals: index)
     }
 
     @Test("a script in use survives endless others, and an unused one is evicted") func eviction() {
-        #expect(ask(eval) == one)
+        expect(ask(eval), equals: one)
         for round in 0..<6 {
             flood(round * 100..<round * 100 + 100, node: 1)
-            #expect(ask(["EVALSHA_RO", sha, "0"], database: 9) == one)
+            expect(ask(["EVALSHA_RO", sha, "0"], database: 9), equals: one)
         }
         flood(600..<1101, node: 1)
-        #expect(ask(evalsha, database: 9) == noScript)
+        expect(ask(evalsha, database: 9), equals: noScript)
     }
 
     @Test("a script that another node's clients have evicted is delivered again") func expiry() {
-        #expect(ask(eval) == one && ask(evalsha, database: 9) == one)
+        expect(ask(eval) == one && ask(evalsha, database: 9) == one)
         flood(0..<501, node: 2)
         rig.advance(milliseconds: 30_000)
-        #expect(ask(evalsha, database: 9) == one)
+        expect(ask(evalsha, database: 9), equals: one)
     }
 
     @Test("a delivery outlasts a failover") func failover() {
         let client = rig.connect(1, .plain)
         _ = rig.run([["EVAL_RO", "return 1", "0"], ["SELECT", "9"]], on: client)
         rig.crash(0)
-        #expect(rig.run([evalsha], on: client) == "")
+        expect(rig.run([evalsha], on: client), equals: "")
         rig.unlink(0)
         rig.advance(milliseconds: 4000)
-        #expect(rig.take(client) == one)
+        expect(rig.take(client), equals: one)
     }
 
     @Test("below level 11 nothing is delivered, and a flush leaves no trace") func formerLevel()
@@ -161,17 +164,18 @@ import Topology
         rig.link(applyLevel: ApplyLevel.longCommands - 1)
         rig.advance(milliseconds: 300)
         let client = rig.connect(1, .plain)
-        #expect(
-            rig.run([eval, ["SELECT", "9"], evalsha], on: client) == one + "+OK\r\n" + noScript)
+        expect(
+            rig.run([eval, ["SELECT", "9"], evalsha], on: client),
+            equals: one + "+OK\r\n" + noScript)
         let hash = rig.stateHash(0, group: 2)
-        #expect(rig.run([["SCRIPT", "FLUSH"]], on: client) == "+OK\r\n")
-        #expect(rig.stateHash(0, group: 2) == hash)
+        expect(rig.run([["SCRIPT", "FLUSH"]], on: client), equals: "+OK\r\n")
+        expect(rig.stateHash(0, group: 2), equals: hash)
     }
 
     @Test("both halves of a split shard get the script") func split() {
-        #expect(ask(eval, database: 9) == one)
+        expect(ask(eval, database: 9), equals: one)
         rig.propose(.splitShard(GroupID(1), at: SlotID(4096)))
         rig.advance(milliseconds: 300)
-        #expect(ask(evalsha) == one && ask(evalsha, database: 5) == one)
+        expect(ask(evalsha) == one && ask(evalsha, database: 5) == one)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -28,10 +29,10 @@ import Testing
         var times = integers(rig, Array(repeating: write, count: 300), node: 1)
         times += integers(rig, Array(repeating: read, count: 100), node: 0)
         times += integers(rig, [["MULTI"], write, write, ["EXEC"]], node: 2)
-        #expect(times.count == 402 && increases(times))
-        #expect((times.last ?? 0) - (times.first ?? 0) == 401)
+        expect(times.count == 402 && increases(times))
+        expect((times.last ?? 0) - (times.first ?? 0), equals: 401)
         rig.advance(milliseconds: 100)
-        #expect(Set((0..<3).map { rig.stateHash($0) }).count == 1)
+        expect(Set((0..<3).map { rig.stateHash($0) }).count, equals: 1)
     }
 
     @Test("a read behind a write sees no earlier time than the reads before it") func boundRead()
@@ -40,7 +41,7 @@ import Testing
         let (write, read) = (["EVAL", Self.time, "0"], ["EVAL_RO", Self.time, "0"])
         let times = integers(
             try makeRig(), [read, read, read, ["SET", "k", "v"], read, write], node: 0)
-        #expect(times.count == 5 && times == times.sorted())
+        expect(times.count == 5 && times == times.sorted())
     }
 
     @Test("the clock keeps its lead through a leader change, and loses it when the shard is idle")
@@ -50,13 +51,13 @@ import Testing
         var times = integers(rig, Array(repeating: write, count: 1500), node: 0)
         rig.lead(1)
         times += integers(rig, [write], node: 2)
-        #expect(times.count == 1501 && increases(times))
+        expect(times.count == 1501 && increases(times))
         rig.advance(milliseconds: 100)
         let lead = """
             redis.call('SET', 'k', 1, 'PX', 1000) local t = redis.call('TIME')
             return t[1] * 1000 + math.floor(t[2] / 1000) + 1000 - redis.call('PEXPIRETIME', 'k')
             """
-        #expect(integers(rig, [["EVAL", lead, "0"]], node: 1) == [0])
+        expect(integers(rig, [["EVAL", lead, "0"]], node: 1), equals: [0])
     }
 
     @Test("a snapshot has the clock") func snapshot() throws {
@@ -74,14 +75,14 @@ import Testing
         try reader.read(bytes[...])
         let loaded = StateMachine(kind: .shard)
         loaded.install(reader)
-        #expect(loaded.stateHash() == machine.stateHash())
-        #expect(loaded.scriptClock.nextLogged(stamp: 5) == 5001)
+        expect(loaded.stateHash(), equals: machine.stateHash())
+        expect(loaded.scriptClock.nextLogged(stamp: 5), equals: 5001)
     }
 
     @Test("below feature version 15 the scripts of a millisecond share it") func former() throws {
         let rig = try makeRig(level: ApplyLevel.scriptClock - 1)
         let times = integers(rig, Array(repeating: ["EVAL", Self.time, "0"], count: 3), node: 0)
-        #expect(
+        expect(
             times.count == 3 && Set(times).count == 1 && times.first?.isMultiple(of: 1000) == true)
     }
 
@@ -89,7 +90,7 @@ import Testing
         let rig = try makeRig()
         let lines = rig.run([["TIME"], ["TIME"]], on: rig.connect(1, .plain)).split(
             separator: "\r\n")
-        #expect(lines.count == 10 && Int(lines[9]) == Int(lines[4]).map { $0 + 1 })
+        expect(lines.count == 10 && Int(lines[9]) == Int(lines[4]).map { $0 + 1 })
     }
 
     @Test("INFO counts the keys that have a TTL", arguments: [(UInt16(14), Int64(5)), (15, 1)])
@@ -105,6 +106,6 @@ import Testing
                 "0",
             ],
         ]
-        #expect(integers(rig, commands, node: 0).last == count)
+        expect(integers(rig, commands, node: 0).last, equals: count)
     }
 }

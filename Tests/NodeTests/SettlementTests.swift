@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Keyspace
 import Primitives
 import Testing
@@ -58,10 +59,10 @@ import Testing
         _ = rig.run(setup, on: client)
         let expected = rig.run(words(program) + check, on: client)
         _ = rig.run(setup, on: client)
-        #expect(
-            run(words(program), on: client, of: rig, losing: loss) + rig.run(check, on: client)
-                == expected)
-        #expect((rig.counters(1).recoveredReplies > 0) == (loss == .replies))
+        expect(
+            run(words(program), on: client, of: rig, losing: loss) + rig.run(check, on: client),
+            equals: expected)
+        expect((rig.counters(1).recoveredReplies > 0), equals: (loss == .replies))
     }
 
     @Test("a request in parts, and one that a worker thread finishes, leave receipts") func long()
@@ -72,10 +73,10 @@ import Testing
             ["APPEND", "k", String(repeating: "x", count: 400_000)],
             ["EVAL", "for i=1,50000 do end return redis.call('incr','n')", "0"],
         ]
-        #expect(
-            run(commands, on: rig.connect(1, .plain), of: rig, losing: .replies)
-                == ":400000\r\n:1\r\n")
-        #expect(rig.jobCount > 0)
+        expect(
+            run(commands, on: rig.connect(1, .plain), of: rig, losing: .replies),
+            equals: ":400000\r\n:1\r\n")
+        expect(rig.jobCount, above: 0)
     }
 
     @Test(
@@ -87,11 +88,11 @@ import Testing
         _ = rig.run(words("BRPOP q 0"), on: worker)
         _ = rig.run(words("SET other 1"), on: producer)
         rig.advance(milliseconds: 33_000)
-        #expect(
+        expect(
             run(
                 words("RPUSH q job"), on: producer, of: rig,
-                losing: isServedBefore ? .replies : .requests) == ":1\r\n")
-        #expect(rig.take(worker) == "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
+                losing: isServedBefore ? .replies : .requests), equals: ":1\r\n")
+        expect(rig.take(worker), equals: "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
     }
 
     @Test("a burst of large replies is recovered, whichever node leads next", arguments: [1, 2])
@@ -107,7 +108,7 @@ import Testing
             == (1...4).map {
                 "$5000000\r\n" + String(repeating: "\($0)", count: 5_000_000) + "\r\n"
             }.joined()
-        #expect(isComplete, "\(replies.prefix(60))")
+        expect(isComplete, "\(replies.prefix(60))")
     }
 
     @Test("large replies displace no small ones, and a burst is released early") func largeReplies()
@@ -123,14 +124,15 @@ import Testing
         let verdict = log.verdicts(for: [
             SettleQuery(pin: AttemptPin(attempt: 5, term: .zero), firstNumber: 0)
         ])[0]
-        #expect(
-            verdict.receipts.values == [
+        expect(
+            verdict.receipts.values,
+            equals: [
                 .reply(replies[0]), .executed, .reply(replies[2]), .reply(replies[3]),
             ])
         log.large.expire(
             now: Instant.zero.advanced(milliseconds: LargeReplies.burstMilliseconds),
             baseShare: 1000, byteLimit: 2000)
-        #expect(log.large.byteCount == 1000)
+        expect(log.large.byteCount, equals: 1000)
     }
 
     @Test("a verdict waits for all parts of a reply from one node") func parts() {
@@ -139,14 +141,14 @@ import Testing
         verdict.receipts[0] = .sentAhead
         for (offset, node) in [(0, 1), (1, 2), (2, 1), (1, 1), (2, 1)] {
             let early = settlement.decide(by: verdict)
-            #expect(early == nil)
+            expectNil(early)
             settlement.receive(
                 ReceiptPart(
                     attempt: 5, number: 0, offset: offset, replyByteCount: 3, bytes: [UInt8(offset)]
                 ), from: NodeID(UInt64(node)), now: .zero)
         }
         let whole = settlement.decide(by: verdict)
-        #expect(whole?.receipts.values == [.reply([0, 1, 2])])
+        expect(whole?.receipts.values, equals: [.reply([0, 1, 2])])
     }
 
     @Test(
@@ -163,10 +165,10 @@ import Testing
         _ = rig.run(words(command), on: late)
         _ = rig.run(words("SUBSCRIBE quiet"), on: quiet)
         rig.advance(milliseconds: 1000)
-        #expect(rig.run(words("PUBLISH news missed"), on: rig.connect(2, .plain)) == ":0\r\n")
+        expect(rig.run(words("PUBLISH news missed"), on: rig.connect(2, .plain)), equals: ":0\r\n")
         rig.advance(milliseconds: 1500)
-        #expect(!rig.isClosed(late) && rig.take(late).hasSuffix("missed\r\n"))
-        #expect(!rig.isClosed(quiet) && rig.take(quiet).hasSuffix("quiet\r\n:1\r\n"))
+        expect(!rig.isClosed(late) && rig.take(late).hasSuffix("missed\r\n"))
+        expect(!rig.isClosed(quiet) && rig.take(quiet).hasSuffix("quiet\r\n:1\r\n"))
     }
 
     @Test("a reply that is too long to keep is uncertain, and its write is not repeated")
@@ -174,10 +176,10 @@ import Testing
         let rig = try makeRig()
         let client = rig.connect(1, .plain)
         let script = "redis.call('incr','n') return string.rep('x', \(LargeReplies.baseByteLimit))"
-        #expect(
+        expect(
             run([["EVAL", script, "0"]], on: client, of: rig, losing: .replies).hasPrefix(
                 "-UNCERTAIN"))
-        #expect(rig.run(words("INCR n"), on: client) == ":2\r\n")
+        expect(rig.run(words("INCR n"), on: client), equals: ":2\r\n")
     }
 
     @Test("a PUBLISH that is cut off is delivered once", arguments: Loss.allCases)
@@ -185,10 +187,10 @@ import Testing
         let rig = try makeRig()
         let subscriber = rig.connect(2, .plain)
         _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
-        #expect(
+        expect(
             run(words("PUBLISH news x"), on: rig.connect(1, .plain), of: rig, losing: loss)
                 .hasPrefix(":"))
-        #expect(rig.take(subscriber) == resp(["message", "news", "x"]))
+        expect(rig.take(subscriber), equals: resp(["message", "news", "x"]))
     }
 
     @Test(
@@ -200,19 +202,19 @@ import Testing
         let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(0, .plain))
         _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
         rig.deliversBulk = { _, _ in false }
-        #expect(rig.run(words("PUBLISH news lost"), on: publisher).isEmpty)
+        expect(rig.run(words("PUBLISH news lost"), on: publisher).isEmpty)
         rig.unlink(0)
         rig.deliversBulk = { _, _ in true }
         rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
-        #expect(rig.take(publisher) == ":0\r\n")
-        #expect(rig.isClosed(subscriber))
+        expect(rig.take(publisher), equals: ":0\r\n")
+        expect(rig.isClosed(subscriber))
     }
 
     @Test("a transaction with server commands runs once", arguments: Loss.allCases)
     func serverCommands(loss: Loss) throws {
         let rig = try makeRig()
         let commands = words("MULTI; CLIENT SETNAME a; INCR n; CLIENT GETNAME; EXEC; INCR n")
-        #expect(
+        expect(
             run(commands, on: rig.connect(1, .plain), of: rig, losing: loss).hasSuffix(
                 "+QUEUED\r\n*3\r\n+OK\r\n:1\r\n$1\r\na\r\n:2\r\n"))
     }
@@ -225,8 +227,8 @@ import Testing
             ), on: rig.connect(1, .plain))
         rig.advance(milliseconds: 200)
         let info = rig.run(words("INFO commandstats errorstats"), on: rig.connect(2, .cluster))
-        #expect(info.firstRange(of: "stat_") == nil)
-        #expect(rig.counters(2).keyspaceHits == 0)
+        expectNil(info.firstRange(of: "stat_"))
+        expect(rig.counters(2).keyspaceHits, equals: 0)
     }
 
     @Test("receipts beyond the limit raise the floor, below which nothing is sent again")
@@ -245,13 +247,15 @@ import Testing
         let verdict = log.verdicts(for: [
             SettleQuery(pin: AttemptPin(attempt: 5, term: .zero), firstNumber: 0)
         ])[0]
-        #expect(verdict.floor == LogIndex(4))
-        #expect(verdict.receipts.keys == Array(4...20))
-        #expect(
-            verdict.outcomes(of: [.init(number: 3, kind: .write, since: LogIndex(2))]) == [.unknown]
+        expect(verdict.floor, equals: LogIndex(4))
+        expect(verdict.receipts.keys, equals: Array(4...20))
+        expect(
+            verdict.outcomes(of: [.init(number: 3, kind: .write, since: LogIndex(2))]),
+            equals: [.unknown]
         )
-        #expect(
-            verdict.outcomes(of: [.init(number: 21, kind: .write, since: LogIndex(5))]) == [.resend]
+        expect(
+            verdict.outcomes(of: [.init(number: 21, kind: .write, since: LogIndex(5))]),
+            equals: [.resend]
         )
     }
 
@@ -264,17 +268,17 @@ import Testing
         queue.encode(into: &bytes)
         var reader = ByteReader(bytes)
         let waiter = try WaiterQueue(reading: &reader, of: bytes)[number]
-        #expect(waiter == .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag))
+        expect(waiter, equals: .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag))
     }
 
     @Test("timeouts are suspended from a stall until shortly after it") func stall() {
         let at = { Instant.zero.advanced(milliseconds: $0) }
         var stalls = StallDetector()
         stalls.tick(now: at(10))
-        #expect(!stalls.isRecovering(now: at(20)) && stalls.isRecovering(now: at(6000)))
+        expect(!stalls.isRecovering(now: at(20)) && stalls.isRecovering(now: at(6000)))
         for time in stride(from: 6000, through: 9000, by: 10) {
             stalls.tick(now: at(time))
-            #expect(stalls.isRecovering(now: at(time)) == (time < 9000))
+            expect(stalls.isRecovering(now: at(time)), equals: (time < 9000))
         }
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Primitives
 import Testing
 
@@ -11,9 +12,9 @@ import Testing
         state.splitAppended(at: LogIndex(5))
         state.splitAppended(at: LogIndex(7))
         state.logTruncated(after: LogIndex(5))
-        #expect(state == .splitting(at: LogIndex(5)))
+        expect(state, equals: .splitting(at: LogIndex(5)))
         state.logTruncated(after: LogIndex(4))
-        #expect(state == .active)
+        expect(state, equals: .active)
     }
 
     @Test("retirement is final") func retirement() {
@@ -21,7 +22,7 @@ import Testing
         state.retire()
         state.logTruncated(after: .zero)
         state.endSplit()
-        #expect(state == .retired)
+        expect(state, equals: .retired)
     }
 
     @Test("a duplicate split entry is found after the first") func duplicates() {
@@ -31,8 +32,8 @@ import Testing
         for _ in 0..<2 { _ = shard.raft.propose(payload, now: ShardRig.now, into: &effects) }
         for expected in [LogIndex(2), LogIndex(3), nil] {
             shard.findSplit(after: shard.appliedIndex)
-            #expect(shard.lifecycle.splitIndex == expected)
-            #expect(shard.brokenInvariant == nil)
+            expect(shard.lifecycle.splitIndex, equals: expected)
+            expectNil(shard.brokenInvariant)
             shard.appliedIndex = shard.appliedIndex.next
         }
     }
@@ -40,11 +41,11 @@ import Testing
     @Test("the earliest halt counts until a snapshot passes it") func halts() {
         var shard = ShardRig.follower()
         for index in [7, 5, 9] as [UInt64] { shard.halt(before: LogIndex(index)) }
-        #expect(shard.haltIndex == LogIndex(5))
+        expect(shard.haltIndex, equals: LogIndex(5))
         shard.appliedIndex = LogIndex(10)
-        #expect(shard.isHalted == false)
+        expect(shard.isHalted, equals: false)
         shard.halt(before: LogIndex(11))
-        #expect(shard.isHalted == true)
+        expect(shard.isHalted, equals: true)
     }
 
     @Test("broken invariants are reported", arguments: 0..<3) func invariants(variant: Int) {
@@ -54,6 +55,6 @@ import Testing
         case 1: shard.proposedByteCount = 1
         default: shard.lifecycle.splitAppended(at: LogIndex(2))
         }
-        #expect(shard.brokenInvariant != nil)
+        expect(shard.brokenInvariant != nil)
     }
 }

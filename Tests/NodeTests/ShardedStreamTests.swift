@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import RESP
@@ -73,12 +74,12 @@ import Testing
         var pair = try Pair(seed: seed)
         let client = pair.clients[0]
         let count = pair.generator.below(9) + 1
-        #expect(
+        expect(
             pair.rig.run(
-                [["STREAM.SET", "sharded", "PARTITIONS", "\(count)", "BY", "user"]], on: client)
-                == "+OK\r\n")
+                [["STREAM.SET", "sharded", "PARTITIONS", "\(count)", "BY", "user"]], on: client),
+            equals: "+OK\r\n")
         pair.add()
-        #expect(pair.run("XGROUP CREATE KEY g 0") == (.simple("OK"), .simple("OK")))
+        expect(pair.run("XGROUP CREATE KEY g 0") == (.simple("OK"), .simple("OK")))
         for _ in 0..<300 {
             func entry() -> String { "#\(pair.generator.below(pair.ids.count))" }
             func limit() -> Int { pair.generator.below(6) + 1 }
@@ -105,7 +106,7 @@ import Testing
             default: line = "XRANGE KEY x +"
             }
             let (whole, sharded) = pair.run(line)
-            #expect(pair.named(whole) == pair.named(sharded), "\(line)")
+            expect(pair.named(whole), equals: pair.named(sharded), "\(line)")
         }
     }
 
@@ -120,15 +121,15 @@ import Testing
         while seen.count < 100 {
             let reply = pair.run("XREADGROUP GROUP g c COUNT 7 STREAMS KEY >").sharded
             let entries = reply.elements?.first?.elements?.last?.elements ?? []
-            #expect(1...7 ~= entries.count)
+            expect(1...7 ~= entries.count)
             if entries.isEmpty { break }
             for entry in entries {
                 guard case .simple(let name)? = pair.named(entry).elements?.first else { continue }
                 seen.append(Int(name.dropFirst()) ?? -1)
             }
         }
-        #expect(seen.sorted() == Array(0..<100))
-        #expect(pair.run("XREADGROUP GROUP g c COUNT 7 STREAMS KEY >").sharded == .null)
+        expect(seen.sorted(), equals: Array(0..<100))
+        expect(pair.run("XREADGROUP GROUP g c COUNT 7 STREAMS KEY >").sharded, equals: .null)
     }
 
     @Test("wake who waits, and end the wait as for any stream") func waiting() throws {
@@ -148,22 +149,23 @@ import Testing
             // The longest time that can be said.
             let patient = rig.connect()
             let longest = command.map { $0 == "0" ? "9223372036854775807" : $0 }
-            #expect(rig.run([longest], on: patient) == "")
+            expect(rig.run([longest], on: patient), equals: "")
             rig.disconnect(patient)
             let reader = rig.connect(loop: 0, listener)
             let number = rig.run([["CLIENT", "ID"]], on: reader).dropFirst().dropLast()
-            #expect(rig.run([command], on: reader) == "")
+            expect(rig.run([command], on: reader), equals: "")
             rig.advance(milliseconds: 5000)
-            #expect(rig.run([["XADD", "s", "*", "user", "a"]], on: client).hasPrefix("$"))
-            #expect(rig.takeReceived(reader.id).contains("$4\r\nuser\r\n$1\r\na\r\n"))
+            expect(rig.run([["XADD", "s", "*", "user", "a"]], on: client).hasPrefix("$"))
+            expect(rig.takeReceived(reader.id).contains("$4\r\nuser\r\n$1\r\na\r\n"))
             let short = command.map { $0 == "0" ? "200" : $0 }
-            #expect(rig.run([short], on: reader) == "")
+            expect(rig.run([short], on: reader), equals: "")
             rig.advance(milliseconds: 400)
-            #expect(rig.takeReceived(reader.id) == "*-1\r\n")
-            #expect(rig.run([command], on: reader) == "")
-            #expect(
-                rig.run([["CLIENT", "UNBLOCK", String(number), "ERROR"]], on: client) == ":1\r\n")
-            #expect(rig.takeReceived(reader.id).hasPrefix("-UNBLOCKED"))
+            expect(rig.takeReceived(reader.id), equals: "*-1\r\n")
+            expect(rig.run([command], on: reader), equals: "")
+            expect(
+                rig.run([["CLIENT", "UNBLOCK", String(number), "ERROR"]], on: client),
+                equals: ":1\r\n")
+            expect(rig.takeReceived(reader.id).hasPrefix("-UNBLOCKED"))
         }
     }
 
@@ -177,28 +179,28 @@ import Testing
             "XREADGROUP", "GROUP", "g", "c", "BLOCK", "1", "BLOCK", "0", "STREAMS", "s", ">",
         ]
         for listener in [ListenerKind.plain, .cluster] {
-            #expect(rig.run([set], on: client) == "+OK\r\n")
-            #expect(rig.run([["XLEN", "s"]], on: rig.connect(loop: 1, .plain)) == ":0\r\n")
-            #expect(rig.run([["DEL", "s"], set], on: client) == ":1\r\n+OK\r\n")
+            expect(rig.run([set], on: client), equals: "+OK\r\n")
+            expect(rig.run([["XLEN", "s"]], on: rig.connect(loop: 1, .plain)), equals: ":0\r\n")
+            expect(rig.run([["DEL", "s"], set], on: client), equals: ":1\r\n+OK\r\n")
             let reader = rig.connect(loop: 1, listener)
-            #expect(rig.run([read], on: reader) == "")
+            expect(rig.run([read], on: reader), equals: "")
             rig.advance(milliseconds: 100)
-            #expect(rig.isReading(reader), "the end of who waits must be seen")
+            expect(rig.isReading(reader), "the end of who waits must be seen")
             rig.disconnect(reader)
             rig.advance(milliseconds: 100)
             let added = (0..<20).map { ["XADD", "s", "*", "user", "\($0)"] }
             _ = rig.run(added, on: client)
-            #expect(rig.run([["XPENDING", "s", "g"]], on: client).hasPrefix("*4\r\n:0\r\n"))
+            expect(rig.run([["XPENDING", "s", "g"]], on: client).hasPrefix("*4\r\n:0\r\n"))
             // Whichever partition has something, who waits gets it.
             for user in 0..<8 {
                 _ = rig.run([["XGROUP", "SETID", "s", "g", "$"]], on: client)
                 let other = rig.connect(loop: 0, listener)
-                #expect(rig.run([read], on: other) == "")
+                expect(rig.run([read], on: other), equals: "")
                 _ = rig.run([["XADD", "s", "*", "user", "u\(user)"]], on: client)
-                #expect(rig.takeReceived(other.id).contains("u\(user)"))
+                expect(rig.takeReceived(other.id).contains("u\(user)"))
                 rig.disconnect(other)
             }
-            #expect(rig.run([["DEL", "s"]], on: client) == ":1\r\n")
+            expect(rig.run([["DEL", "s"]], on: client), equals: ":1\r\n")
         }
     }
 
@@ -208,28 +210,29 @@ import Testing
         let (rig, client, other) = (pair.rig, pair.clients[0], pair.clients[1])
         for count in ["3", "8"] {
             let set = ["STREAM.SET", "s", "PARTITIONS", count, "BY", "user"]
-            #expect(rig.run([set], on: client) == "+OK\r\n")
-            #expect(rig.run([["XADD", "s", "*", "user", "a"]], on: other).hasPrefix("$"))
-            #expect(rig.run([["XLEN", "s"], ["DBSIZE"]], on: client) == ":1\r\n:2\r\n")
-            #expect(rig.run([["SET", "s", "v"]], on: client).hasPrefix("-ERR 's' is a sharded"))
-            #expect(
-                rig.run([["EXPIRE", "s", "100"], ["TTL", "s"]], on: other) == ":1\r\n:100\r\n")
+            expect(rig.run([set], on: client), equals: "+OK\r\n")
+            expect(rig.run([["XADD", "s", "*", "user", "a"]], on: other).hasPrefix("$"))
+            expect(rig.run([["XLEN", "s"], ["DBSIZE"]], on: client), equals: ":1\r\n:2\r\n")
+            expect(rig.run([["SET", "s", "v"]], on: client).hasPrefix("-ERR 's' is a sharded"))
+            expect(
+                rig.run([["EXPIRE", "s", "100"], ["TTL", "s"]], on: other), equals: ":1\r\n:100\r\n"
+            )
             // A node that doesn't know the stream yet keeps the order, too.
-            #expect(
-                rig.run([["EXPIRE", "s", "50"], ["TTL", "s"]], on: pair.clients[3])
-                    == ":1\r\n:50\r\n")
-            #expect(rig.run([["DEL", "s"], ["XLEN", "s"]], on: client) == ":1\r\n:0\r\n")
-            #expect(rig.run([["DBSIZE"], ["EXISTS", "s"]], on: client) == ":0\r\n:0\r\n")
-            #expect(rig.run([["XADD", "s", "*", "shop", "a"]], on: client).hasPrefix("$"))
-            #expect(rig.run([["XLEN", "s"], ["DEL", "s"]], on: other) == ":1\r\n:1\r\n")
+            expect(
+                rig.run([["EXPIRE", "s", "50"], ["TTL", "s"]], on: pair.clients[3]),
+                equals: ":1\r\n:50\r\n")
+            expect(rig.run([["DEL", "s"], ["XLEN", "s"]], on: client), equals: ":1\r\n:0\r\n")
+            expect(rig.run([["DBSIZE"], ["EXISTS", "s"]], on: client), equals: ":0\r\n:0\r\n")
+            expect(rig.run([["XADD", "s", "*", "shop", "a"]], on: client).hasPrefix("$"))
+            expect(rig.run([["XLEN", "s"], ["DEL", "s"]], on: other), equals: ":1\r\n:1\r\n")
         }
-        #expect(
+        expect(
             rig.run(
                 [["STREAM.SET", "s", "PARTITIONS", "3", "BY", "user"], ["EXPIRE", "s", "1"]],
-                on: client)
-                == "+OK\r\n:1\r\n")
+                on: client),
+            equals: "+OK\r\n:1\r\n")
         rig.advance(milliseconds: 1500)
-        #expect(
+        expect(
             rig.run([["XADD", "s", "*", "shop", "a"], ["TYPE", "s"]], on: client).hasPrefix("$"))
     }
 
@@ -241,7 +244,7 @@ import Testing
             let writer = rig.connect(loop: 0, listener)
             let commands = (0..<200).map { ["XADD", "s", "*", "user", "u", "n", "\($0)"] }
             let ids = rig.run(commands + [["XLEN", "s"], ["PING"]], on: writer)
-            #expect(ids.hasSuffix(":200\r\n+PONG\r\n"))
+            expect(ids.hasSuffix(":200\r\n+PONG\r\n"))
             rig.receive(commands.map(resp).joined(), on: writer)
             rig.disconnect(writer)
             rig.advance(milliseconds: 100)
@@ -249,8 +252,8 @@ import Testing
             let numbers = entries.split(separator: "\r\n").filter {
                 $0.first?.isNumber == true && !$0.contains("-")
             }
-            #expect(numbers.compactMap { Int($0) } == Array(0..<200) + Array(0..<200))
-            #expect(rig.run([["XTRIM", "s", "MAXLEN", "0"]], on: client) == ":400\r\n")
+            expect(numbers.compactMap { Int($0) }, equals: Array(0..<200) + Array(0..<200))
+            expect(rig.run([["XTRIM", "s", "MAXLEN", "0"]], on: client), equals: ":400\r\n")
         }
     }
 }

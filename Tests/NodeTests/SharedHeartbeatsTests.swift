@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import NodeProtocol
 import Primitives
 import ShardState
@@ -15,7 +16,7 @@ import Testing
         for time in uses {
             use.note(now: Instant.zero.advanced(milliseconds: time), isAsleep: true)
         }
-        #expect(use.patience(usual: 2_000) == expected)
+        expect(use.patience(usual: 2_000), equals: expected)
     }
 }
 
@@ -52,7 +53,7 @@ import Testing
         var follower = Self.sleeping([1, 2], as: .follower)
         let alarm = follower.receive(
             Self.heartbeat(leading: led), from: Self.peer.node, now: Self.at(10))
-        #expect((alarm?.reply == .mismatch) == isAlarm)
+        expect((alarm?.reply == .mismatch), equals: isAlarm)
     }
 
     @Test("and wake after 175 ms of silence") func silence() {
@@ -61,14 +62,14 @@ import Testing
         let first = stride(from: 100, to: 400, by: 5).first {
             !follower.tick(now: Self.at($0)).isEmpty
         }
-        #expect(first == 275)
+        expect(first, equals: 275)
     }
 
     @Test("but not in the first tick after a stall of their own") func stall() {
         var follower = Self.sleeping([1], as: .follower)
         for time in [0, 10] { _ = follower.tick(now: Self.at(time)) }
         let counts = [900, 910].map { follower.tick(now: Self.at($0)).count }
-        #expect(counts == [0, 1])
+        expect(counts, equals: [0, 1])
     }
 
     @Test("three times in the shorter election timeout", arguments: [(900, 10), (150, 20)])
@@ -77,6 +78,6 @@ import Testing
         let answer = Self.heartbeat(leading: [], timeout: UInt16(timeout))
         _ = leader.receive(answer, from: Self.peer.node, now: Self.at(0))
         let sent = stride(from: 0, to: 1_000, by: 10).flatMap { leader.takeDue(now: Self.at($0)) }
-        #expect(sent.count == count)
+        expect(sent.count, equals: count)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -16,8 +17,8 @@ import Testing
     func writeAndRead(loops: Int, durability: Durability) throws {
         let rig = try founded(loops: loops, durability: durability)
         let client = rig.connect()
-        #expect(rig.run([["SET", "a", "1"]], on: client) == "+OK\r\n")
-        #expect(rig.run([["GET", "a"], ["GET", "b"]], on: client) == "$1\r\n1\r\n$-1\r\n")
+        expect(rig.run([["SET", "a", "1"]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["GET", "a"], ["GET", "b"]], on: client), equals: "$1\r\n1\r\n$-1\r\n")
     }
 
     @Test("refuse clients while another cluster may have this node's keys", arguments: [1, 2])
@@ -31,14 +32,14 @@ import Testing
             }
         }
         for index in 0..<loops { rig.post(.standing(.unsure), to: index) }
-        #expect(replies(to: ["SET", "a", "1"]) == ["-LOADING", "-LOADING"])
+        expect(replies(to: ["SET", "a", "1"]), equals: ["-LOADING", "-LOADING"])
         for index in 0..<loops { rig.post(.standing(.yields), to: index) }
         for request in [["SET", "a", "1"], ["GET", "a"], ["DBSIZE"], ["PING"]] {
-            #expect(replies(to: request) == ["-CLUSTERDOWN", "-CLUSTERDOWN"], "\(request)")
+            expect(replies(to: request), equals: ["-CLUSTERDOWN", "-CLUSTERDOWN"], "\(request)")
         }
-        #expect(replies(to: ["ECHO", "a"]) == ["$1", "$1"])
+        expect(replies(to: ["ECHO", "a"]), equals: ["$1", "$1"])
         for index in 0..<loops { rig.post(.standing(.serves), to: index) }
-        #expect(replies(to: ["GET", "a"]) == ["$-1", "$-1"])
+        expect(replies(to: ["GET", "a"]), equals: ["$-1", "$-1"])
     }
 
     @Test("a read in a pipeline sees the writes before it, and none after it", arguments: [1, 2])
@@ -50,7 +51,7 @@ import Testing
                 ["SET", "k", "1"], ["GET", "k"], ["SET", "k", "2"], ["GET", "other"],
                 ["GET", "k"], ["INCR", "k"], ["GET", "k"],
             ], on: client)
-        #expect(replies == "+OK\r\n$1\r\n1\r\n+OK\r\n$-1\r\n$1\r\n2\r\n:3\r\n$1\r\n3\r\n")
+        expect(replies, equals: "+OK\r\n$1\r\n1\r\n+OK\r\n$-1\r\n$1\r\n2\r\n:3\r\n$1\r\n3\r\n")
     }
 
     @Test("keeps no entries in memory, as there is nobody to send them to", arguments: [1, 2])
@@ -59,14 +60,14 @@ import Testing
         let client = rig.connect()
         rig.isDiskSlow = true
         _ = rig.run((0..<20).map { ["SET", "k\($0)", "v"] }, on: client)
-        #expect(rig.heldByteCount > 0)
+        expect(rig.heldByteCount, above: 0)
         rig.isDiskSlow = false
         rig.finishDisk()
         rig.advance(milliseconds: 10)
-        #expect(rig.heldByteCount == 0)
+        expect(rig.heldByteCount, equals: 0)
         _ = rig.takeReceived(client.id)
         let replies = rig.run([["INCRBY", "n", "2"], ["GET", "k7"]], on: client)
-        #expect(replies == ":2\r\n$1\r\nv\r\n")
+        expect(replies, equals: ":2\r\n$1\r\nv\r\n")
     }
 
     @Test("each random read draws again, behind a write of its own too", arguments: [false, true])
@@ -77,33 +78,33 @@ import Testing
         var requests = (0..<40).map { _ in ["HRANDFIELD", "h"] }
         if behindWrite { requests.insert(["HSET", "h", "a", "1"], at: 0) }
         let replies = rig.run(requests, on: client)
-        #expect(replies.contains("$1\r\na\r\n"))
-        #expect(replies.contains("$1\r\nb\r\n"))
+        expect(replies.contains("$1\r\na\r\n"))
+        expect(replies.contains("$1\r\nb\r\n"))
     }
 
     @Test("nothing is acknowledged before the disk has it") func waitsForDisk() throws {
         let rig = try founded()
         rig.isDiskSlow = true
         let client = rig.connect()
-        #expect(rig.run([["SET", "a", "1"], ["PING"]], on: client) == "")
+        expect(rig.run([["SET", "a", "1"], ["PING"]], on: client), equals: "")
         rig.finishDisk()
-        #expect(rig.takeReceived(client.id) == "+OK\r\n+PONG\r\n")
+        expect(rig.takeReceived(client.id), equals: "+OK\r\n+PONG\r\n")
     }
 
     @Test("what was acknowledged is there after a restart") func restart() throws {
         let rig = try founded()
         let client = rig.connect()
         for number in 0..<200 {
-            #expect(rig.run([["SET", "key:\(number)", "\(number)"]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "key:\(number)", "\(number)"]], on: client), equals: "+OK\r\n")
         }
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 1000)
         let reader = again.connect()
         for number in 0..<200 {
             let digits = "\(number)"
-            #expect(
-                again.run([["GET", "key:\(number)"]], on: reader)
-                    == "$\(digits.count)\r\n\(digits)\r\n")
+            expect(
+                again.run([["GET", "key:\(number)"]], on: reader),
+                equals: "$\(digits.count)\r\n\(digits)\r\n")
         }
     }
 
@@ -116,11 +117,11 @@ import Testing
             if number % 50 == 0 { rig.advance(milliseconds: 20) }
         }
         rig.advance(milliseconds: 200)
-        #expect(rig.counters().snapshotsTaken > 2)
+        expect(rig.counters().snapshotsTaken, above: 2)
         let hashes = [1, 2].map { rig.stateHash(of: $0) }
         let again = try LoopRig(folders: rig.folders) { $0.limits.snapshotLogByteCount = 4096 }
         again.advance(milliseconds: 1000)
-        #expect([1, 2].map { again.stateHash(of: $0) } == hashes)
+        expect([1, 2].map { again.stateHash(of: $0) }, equals: hashes)
     }
 
     @Test("a snapshot whose record waits to be written is not taken again")
@@ -137,25 +138,25 @@ import Testing
         _ = rig.run([["SET", "{b}", "1"]], on: client)
         let before = rig.counters().snapshotsTaken
         rig.advance(milliseconds: 10)
-        #expect(rig.waitingSnapshotRequestCount > 0)
+        expect(rig.waitingSnapshotRequestCount, above: 0)
         _ = rig.run([["SET", "{b}", "2"]], on: client)
         // The write that was in flight, then the snapshot's file; the next write is in flight.
         rig.finishDiskRequest()
         rig.finishSnapshotRequests()
-        #expect(rig.counters().snapshotsTaken == before + 1)
+        expect(rig.counters().snapshotsTaken, equals: before + 1)
         rig.advance(milliseconds: 50)
-        #expect(rig.waitingSnapshotRequestCount == 0)
+        expect(rig.waitingSnapshotRequestCount, equals: 0)
     }
 
     @Test("a malformed request closes that connection only") func malformed() throws {
         let rig = try founded()
         let bad = rig.connect()
         let good = rig.connect()
-        #expect(
-            rig.send("*1\r\nPING\r\n", on: bad)
-                == "-ERR Protocol error: expected '$', got 'P'\r\n")
-        #expect(rig.closed == [bad.id])
-        #expect(rig.run([["PING"]], on: good) == "+PONG\r\n")
+        expect(
+            rig.send("*1\r\nPING\r\n", on: bad),
+            equals: "-ERR Protocol error: expected '$', got 'P'\r\n")
+        expect(rig.closed, equals: [bad.id])
+        expect(rig.run([["PING"]], on: good), equals: "+PONG\r\n")
     }
 
     @Test("FLUSHALL and DBSIZE reach every shard", arguments: [1, 2]) func flush(loops: Int) throws
@@ -163,10 +164,10 @@ import Testing
         let rig = try founded(loops: loops)
         let client = rig.connect()
         for number in 0..<20 { _ = rig.run([["SET", "k\(number)", "v"]], on: client) }
-        #expect(rig.run([["DBSIZE"]], on: client) == ":20\r\n")
-        #expect(
-            rig.run([["FLUSHALL"], ["GET", "k1"], ["DBSIZE"]], on: client)
-                == "+OK\r\n$-1\r\n:0\r\n")
+        expect(rig.run([["DBSIZE"]], on: client), equals: ":20\r\n")
+        expect(
+            rig.run([["FLUSHALL"], ["GET", "k1"], ["DBSIZE"]], on: client),
+            equals: "+OK\r\n$-1\r\n:0\r\n")
     }
 
     @Test("SCAN answers every key", arguments: [1, 2]) func scan(loops: Int) throws {
@@ -180,7 +181,7 @@ import Testing
             cursor = String(lines[2])
             found += lines.filter { $0.hasPrefix("key") }.map(String.init)
         } while cursor != "0"
-        #expect(found.sorted() == (0..<100).map { "key\($0)" }.sorted())
+        expect(found.sorted(), equals: (0..<100).map { "key\($0)" }.sorted())
     }
 
     @Test("SCAN goes on over shards until it has looked at enough keys") func scanAll() throws {
@@ -188,7 +189,7 @@ import Testing
         let client = rig.connect()
         for number in 0..<100 { _ = rig.run([["SET", "key\(number)", "v"]], on: client) }
         let reply = rig.run([["SCAN", "0", "COUNT", "1000"]], on: client)
-        #expect(reply.hasPrefix("*2\r\n$1\r\n0\r\n*100\r\n"))
+        expect(reply.hasPrefix("*2\r\n$1\r\n0\r\n*100\r\n"))
     }
 
     @Test("writes drain an expiry backlog between two ticks") func expiryKeepsUp() throws {
@@ -199,11 +200,11 @@ import Testing
                 (0..<500).map { ["SET", "{a}\(batch):\($0)", "1", "PX", "50"] }, on: client)
         }
         for _ in 0..<30 where rig.counters().expiredKeys == 0 { rig.advance(milliseconds: 10) }
-        #expect(rig.counters().expiredKeys == 500)
+        expect(rig.counters().expiredKeys, equals: 500)
         for _ in 0..<3 {
             _ = rig.run(Array(repeating: ["SET", "{a}", "1"], count: 500), on: client)
         }
-        #expect(rig.counters().expiredKeys == 3000)
+        expect(rig.counters().expiredKeys, equals: 3000)
     }
 
     @Test("an idle shard takes more expiry steps while it has a backlog") func idleBacklog() throws
@@ -216,17 +217,17 @@ import Testing
         }
         for _ in 0..<30 where rig.counters().expiredKeys == 0 { rig.advance(milliseconds: 10) }
         rig.advance(milliseconds: 20)
-        #expect(rig.counters().expiredKeys == 4500)
+        expect(rig.counters().expiredKeys, equals: 4500)
     }
 
     @Test("an expired key is gone, and so is its memory") func expiry() throws {
         let rig = try founded()
         let client = rig.connect()
-        #expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client) == "+OK\r\n")
-        #expect(rig.run([["GET", "a"]], on: client) == "$1\r\n1\r\n")
+        expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["GET", "a"]], on: client), equals: "$1\r\n1\r\n")
         rig.advance(milliseconds: 60)
-        #expect(rig.run([["GET", "a"]], on: client) == "$-1\r\n")
+        expect(rig.run([["GET", "a"]], on: client), equals: "$-1\r\n")
         rig.advance(milliseconds: 300)
-        #expect(rig.run([["DBSIZE"]], on: client) == ":0\r\n")
+        expect(rig.run([["DBSIZE"]], on: client), equals: ":0\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -9,11 +10,11 @@ import Testing
         rig.link()
         rig.tell(1, .absentNodes([ClusterRig.nodeID(0)]))
         let (map, redirected) = (rig.connect(1), rig.connect(1))
-        #expect(rig.run([["CLUSTER", "SLOTS"]], on: map).isEmpty)
-        #expect(rig.run([["GET", "{b}"]], on: redirected).isEmpty)
+        expect(rig.run([["CLUSTER", "SLOTS"]], on: map).isEmpty)
+        expect(rig.run([["GET", "{b}"]], on: redirected).isEmpty)
         rig.lead(2)
         rig.advance(milliseconds: 20)
-        #expect(rig.take(redirected) == "-MOVED 3300 node2:7000\r\n")
+        expect(rig.take(redirected), equals: "-MOVED 3300 node2:7000\r\n")
     }
 
     @Test("an earlier outage in the same term doesn't shorten the wait")
@@ -23,9 +24,9 @@ import Testing
         for _ in 0..<2 {
             rig.unlink(0)
             let client = rig.connect(1)
-            #expect(rig.run([["CLUSTER", "SLOTS"]], on: client).isEmpty)
+            expect(rig.run([["CLUSTER", "SLOTS"]], on: client).isEmpty)
             rig.advance(milliseconds: 3500)
-            #expect(rig.take(client).contains("node0\r\n"))
+            expect(rig.take(client).contains("node0\r\n"))
             rig.link()
         }
     }

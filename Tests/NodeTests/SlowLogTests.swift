@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Synchronization
@@ -61,7 +62,7 @@ final class FakeStopwatch: Sendable {
         let rig = try founded(loops: loops)
         let client = rig.connect()
         _ = rig.run([["SET", "{a}", "1"], ["GET", "{b}"]], on: client)
-        #expect(rig.run([["SLOWLOG", "LEN"]], on: client) == ":0\r\n")
+        expect(rig.run([["SLOWLOG", "LEN"]], on: client), equals: ":0\r\n")
         watch.takes(microseconds: 10_000)
         _ = rig.run([["SET", "{a}", "1"]], on: client)
         rig.advance(milliseconds: 1000)
@@ -70,12 +71,14 @@ final class FakeStopwatch: Sendable {
         _ = rig.run([["MGET", "{b}", "{b}"]], on: client)
         watch.takes(microseconds: 9_999)
         _ = rig.run([["GET", "{b}"]], on: client)
-        #expect(
-            entries(rig, client) == ["10000 MGET {b} {b}", "10000 SET {b} 2", "10000 SET {a} 1"])
-        #expect(entries(rig, client, count: 1) == ["10000 MGET {b} {b}"])
-        #expect(
-            rig.run([["SLOWLOG", "LEN"], ["SLOWLOG", "RESET"]], on: client) == ":3\r\n+OK\r\n")
-        #expect(entries(rig, client).isEmpty)
+        expect(
+            entries(rig, client),
+            equals: ["10000 MGET {b} {b}", "10000 SET {b} 2", "10000 SET {a} 1"])
+        expect(entries(rig, client, count: 1), equals: ["10000 MGET {b} {b}"])
+        expect(
+            rig.run([["SLOWLOG", "LEN"], ["SLOWLOG", "RESET"]], on: client), equals: ":3\r\n+OK\r\n"
+        )
+        expect(entries(rig, client).isEmpty)
     }
 
     @Test("what comes from another loop's plain client is timed from when it came")
@@ -83,14 +86,15 @@ final class FakeStopwatch: Sendable {
         let rig = try founded(loops: 2)
         let client = rig.connect(.plain)
         for database in 0..<16 {
-            #expect(
-                rig.run([["SELECT", "\(database)"], ["GET", "a"]], on: client) == "+OK\r\n$-1\r\n")
+            expect(
+                rig.run([["SELECT", "\(database)"], ["GET", "a"]], on: client),
+                equals: "+OK\r\n$-1\r\n")
             watch.takes(microseconds: 50_000)
             _ = watch.read()
             watch.takes(microseconds: 1)
-            #expect(rig.run([["GET", "a"]], on: client) == "$-1\r\n")
+            expect(rig.run([["GET", "a"]], on: client), equals: "$-1\r\n")
         }
-        #expect(entries(rig, client).isEmpty)
+        expect(entries(rig, client).isEmpty)
     }
 
     @Test("long requests are cut, and passwords left out") func arguments() throws {
@@ -104,12 +108,12 @@ final class FakeStopwatch: Sendable {
         _ = rig.run([["DEL"] + (0..<40).map { "{b}\($0)" }], on: client)
         watch.takes(microseconds: 1)
         let found = entries(rig, client)
-        #expect(found.count == 4)
+        expect(found.count, equals: 4)
         let keys = (0..<30).map { "{b}\($0)" }.joined(separator: " ")
-        #expect(found.contains("20000 DEL \(keys) ... (10 more arguments)"))
-        #expect(found.contains("20000 HELLO 2 AUTH (redacted) (redacted)"))
-        #expect(found.contains("20000 AUTH (redacted)"))
-        #expect(
+        expect(found.contains("20000 DEL \(keys) ... (10 more arguments)"))
+        expect(found.contains("20000 HELLO 2 AUTH (redacted) (redacted)"))
+        expect(found.contains("20000 AUTH (redacted)"))
+        expect(
             found.contains(
                 "20000 ECHO " + String(repeating: "x", count: 128) + "... (72 more bytes)"))
     }
@@ -120,13 +124,13 @@ final class FakeStopwatch: Sendable {
         set(rig, "slowlog-max-len", "3", number: 1)
         set(rig, "slowlog-log-slower-than", "0", number: 2)
         for number in 0..<10 { _ = rig.run([["ECHO", "\(number)"]], on: client) }
-        #expect(rig.run([["SLOWLOG", "LEN"]], on: client) == ":3\r\n")
-        #expect(entries(rig, client).count == 3)
+        expect(rig.run([["SLOWLOG", "LEN"]], on: client), equals: ":3\r\n")
+        expect(entries(rig, client).count, equals: 3)
         set(rig, "slowlog-log-slower-than", "-1", number: 3)
         _ = rig.run([["SLOWLOG", "RESET"]], on: client)
         watch.takes(microseconds: 10_000_000)
         _ = rig.run([["ECHO", "x"]], on: client)
-        #expect(rig.run([["SLOWLOG", "LEN"]], on: client) == ":0\r\n")
+        expect(rig.run([["SLOWLOG", "LEN"]], on: client), equals: ":0\r\n")
     }
 
     @Test("HISTOGRAM sums up the calls of all loops", arguments: [1, 2])
@@ -138,15 +142,15 @@ final class FakeStopwatch: Sendable {
         }
         watch.takes(microseconds: 100)
         for name in ["{a}", "{b}"] { _ = rig.run([["GET", name]], on: client) }
-        #expect(
-            rig.run([["LATENCY", "HISTOGRAM", "get", "SET", "nosuch"]], on: client)
-                == "*4\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:8\r\n$14\r\nhistogram_usec\r\n*4\r\n"
+        expect(
+            rig.run([["LATENCY", "HISTOGRAM", "get", "SET", "nosuch"]], on: client),
+            equals: "*4\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:8\r\n$14\r\nhistogram_usec\r\n*4\r\n"
                 + ":1\r\n:6\r\n:131\r\n:8\r\n$3\r\nset\r\n*4\r\n$5\r\ncalls\r\n:6\r\n"
                 + "$14\r\nhistogram_usec\r\n*2\r\n:1\r\n:6\r\n")
         set(rig, "latency-tracking", "no", number: 1)
-        #expect(
+        expect(
             rig.run([["CONFIG", "RESETSTAT"], ["GET", "{a}"]], on: client).hasSuffix("1\r\n"))
-        #expect(rig.run([["LATENCY", "HISTOGRAM"]], on: client) == "*0\r\n")
+        expect(rig.run([["LATENCY", "HISTOGRAM"]], on: client), equals: "*0\r\n")
     }
 
     @Test("without latency-tracking a histogram's sum stands as its count does, and usec goes on")
@@ -163,17 +167,17 @@ final class FakeStopwatch: Sendable {
         func calls() -> String { rig.run([["INFO", "commandstats"]], on: client) }
         _ = rig.run([["GET", "{a}"]], on: client)
         let before = histogram()
-        #expect(before.map { $0.split(separator: " ")[1] } == ["1e-06", "1"])
+        expect(before.map { $0.split(separator: " ")[1] }, equals: ["1e-06", "1"])
         set(rig, "latency-tracking", "no", number: 1)
         _ = rig.run([["GET", "{a}"]], on: client)
-        #expect(histogram() == before)
+        expect(histogram(), equals: before)
         // With nothing else that needs times, too.
         set(rig, "slowlog-log-slower-than", "-1", number: 2)
         _ = rig.run([["GET", "{a}"]], on: client)
-        #expect(calls().contains("cmdstat_get:calls=3,usec=3,usec_per_call=1.00,"), "\(calls())")
+        expect(calls().contains("cmdstat_get:calls=3,usec=3,usec_per_call=1.00,"), "\(calls())")
         set(rig, "latency-tracking", "yes", number: 3)
         _ = rig.run([["GET", "{a}"]], on: client)
-        #expect(histogram().map { $0.split(separator: " ")[1] } == ["2e-06", "2"])
+        expect(histogram().map { $0.split(separator: " ")[1] }, equals: ["2e-06", "2"])
     }
 
     @Test("fast commands of a pipeline share their time, unless the slow log wants each")
@@ -185,13 +189,13 @@ final class FakeStopwatch: Sendable {
         let pipeline = [["ECHO", "a"], ["ECHO", "b"], ["ECHO", "c"], ["ECHO", "d"]]
         _ = rig.run(pipeline, on: client)
         watch.takes(microseconds: 1)
-        #expect(entries(rig, client) == ["10000 ECHO d"])
+        expect(entries(rig, client), equals: ["10000 ECHO d"])
         set(rig, "slowlog-log-slower-than", "500", number: 1)
         _ = rig.run([["SLOWLOG", "RESET"]], on: client)
         watch.takes(microseconds: 600)
         _ = rig.run(pipeline, on: client)
         watch.takes(microseconds: 1)
-        #expect(entries(rig, client).filter { $0.hasPrefix("600 ECHO") }.count == 4)
+        expect(entries(rig, client).filter { $0.hasPrefix("600 ECHO") }.count, equals: 4)
     }
 
     @Test(
@@ -203,7 +207,7 @@ final class FakeStopwatch: Sendable {
         watch.takes(microseconds: 12_000)
         _ = rig.run([["GET", "{a}1"], ["GET", "{a}2"], command, ["GET", "{a}3"]], on: client)
         watch.takes(microseconds: 1)
-        #expect(entries(rig, client).contains("12000 " + command.joined(separator: " ")))
+        expect(entries(rig, client).contains("12000 " + command.joined(separator: " ")))
     }
 
     @Test("a slow command of a transaction shares no time with the fast ones before it")
@@ -215,16 +219,16 @@ final class FakeStopwatch: Sendable {
         watch.takes(microseconds: 12_000)
         _ = rig.run([["EXEC"]], on: client)
         watch.takes(microseconds: 1)
-        #expect(entries(rig, client).contains("12000 HGETALL {a}"))
+        expect(entries(rig, client).contains("12000 HGETALL {a}"))
     }
 
     @Test("LATENCY keeps what took long, by seconds", arguments: [1, 2])
     func events(loops: Int) throws {
         let rig = try founded(loops: loops)
         let client = rig.connect()
-        #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("is off"))
+        expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("is off"))
         set(rig, "latency-monitor-threshold", "50", number: 1)
-        #expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("has reached 50 ms"))
+        expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("has reached 50 ms"))
         watch.takes(microseconds: 49_000)
         _ = rig.run([["HGETALL", "{a}"]], on: client)
         watch.takes(microseconds: 60_000)
@@ -236,16 +240,16 @@ final class FakeStopwatch: Sendable {
         _ = rig.run([["HGETALL", "{b}"]], on: client)
         watch.takes(microseconds: 1)
         let history = rig.run([["LATENCY", "HISTORY", "command"]], on: client)
-        #expect(history.hasPrefix("*2\r\n*2\r\n:17000000"))
-        #expect(history.contains("\r\n:60\r\n*2\r\n:17000000") && history.hasSuffix("\r\n:90\r\n"))
+        expect(history.hasPrefix("*2\r\n*2\r\n:17000000"))
+        expect(history.contains("\r\n:60\r\n*2\r\n:17000000") && history.hasSuffix("\r\n:90\r\n"))
         let latest = rig.run([["LATENCY", "LATEST"]], on: client)
-        #expect(latest.contains("$7\r\ncommand\r\n:17000000"))
-        #expect(latest.contains("\r\n:90\r\n:90\r\n"))
-        #expect(
+        expect(latest.contains("$7\r\ncommand\r\n:17000000"))
+        expect(latest.contains("\r\n:90\r\n:90\r\n"))
+        expect(
             rig.run([["LATENCY", "DOCTOR"]], on: client).contains("- command: 2 latency spikes"))
-        #expect(rig.run([["LATENCY", "GRAPH", "command"]], on: client).contains("high 90 ms"))
-        #expect(rig.run([["LATENCY", "RESET", "nosuch", "command"]], on: client) == ":1\r\n")
-        #expect(rig.run([["LATENCY", "HISTORY", "command"]], on: client) == "*0\r\n")
+        expect(rig.run([["LATENCY", "GRAPH", "command"]], on: client).contains("high 90 ms"))
+        expect(rig.run([["LATENCY", "RESET", "nosuch", "command"]], on: client), equals: ":1\r\n")
+        expect(rig.run([["LATENCY", "HISTORY", "command"]], on: client), equals: "*0\r\n")
     }
 
     @Test("a commit and a disk that take long are events") func slowDisk() throws {
@@ -258,8 +262,8 @@ final class FakeStopwatch: Sendable {
         rig.isDiskSlow = false
         rig.finishDisk()
         let latest = rig.run([["LATENCY", "LATEST"]], on: client)
-        #expect(latest.contains("$6\r\ncommit\r\n") && latest.contains("$9\r\ndisk-sync\r\n"))
-        #expect(latest.contains("\r\n:200\r\n:200\r\n"))
+        expect(latest.contains("$6\r\ncommit\r\n") && latest.contains("$9\r\ndisk-sync\r\n"))
+        expect(latest.contains("\r\n:200\r\n:200\r\n"))
     }
 
     @Test("the page for Prometheus sums up all loops", arguments: [1, 2])
@@ -284,9 +288,9 @@ final class FakeStopwatch: Sendable {
             "martlet_clients 1",
         ] {
             let isThere = lines.contains(line)
-            #expect(isThere, "\(line)")
+            expect(isThere, "\(line)")
         }
         let types = lines.filter { $0.hasPrefix("# TYPE ") }.map { $0.split(separator: " ")[2] }
-        #expect(Set(types).count == types.count)
+        expect(Set(types).count, equals: types.count)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Journal
 import Node
 import Primitives
@@ -20,13 +21,13 @@ import Testing
         let client = rig.connect()
         let value = String(repeating: "v", count: 80)
         for number in 0..<320 {
-            #expect(rig.run([["SET", "{b}s\(number)", value]], on: client) == "+OK\r\n")
+            expect(rig.run([["SET", "{b}s\(number)", value]], on: client), equals: "+OK\r\n")
         }
         for number in 0..<100 {
-            #expect(rig.run([["HSET", "{b}h", "f\(number)", value]], on: client) == ":1\r\n")
+            expect(rig.run([["HSET", "{b}h", "f\(number)", value]], on: client), equals: ":1\r\n")
         }
         rig.advance(milliseconds: 20)
-        #expect(rig.counters().snapshotsTaken == 0)
+        expect(rig.counters().snapshotsTaken, equals: 0)
         return rig
     }
 
@@ -52,7 +53,7 @@ import Testing
     private static func restart(_ rig: LoopRig) throws -> (before: UInt64?, after: UInt64?) {
         rig.holdsSnapshots = false
         rig.advance(milliseconds: 50)
-        #expect(rig.counters().snapshotsTaken >= 1)
+        expect(rig.counters().snapshotsTaken, atLeast: 1)
         let before = rig.stateHash(of: 1)
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 3000)
@@ -67,8 +68,8 @@ import Testing
         let file = rig.folders[0].contents.keys.last {
             if case .snapshot(GroupID(1), _) = $0 { true } else { false }
         }
-        let snapshot = try #require(file)
-        var bytes = try #require(rig.folders[0].contents[snapshot])
+        let snapshot = try require(file)
+        var bytes = try require(rig.folders[0].contents[snapshot])
         change(&bytes)
         rig.folders[0].contents[snapshot] = bytes
         return rig.folders
@@ -83,8 +84,8 @@ import Testing
             let rig = try LoopRig(folders: folders)
             rig.advance(milliseconds: 3000)
             let groups = rig.inspect().map(\.group)
-            #expect(groups.contains(.directory) && groups.contains(GroupID(2)))
-            #expect(!groups.contains(GroupID(1)))
+            expect(groups.contains(.directory) && groups.contains(GroupID(2)))
+            expect(!groups.contains(GroupID(1)))
         }
     }
 
@@ -101,7 +102,7 @@ import Testing
             Issue.record("\(failure.map { "\($0)" } ?? "no failure")")
             return
         }
-        #expect(folders[0].contents.keys == before.keys)
+        expect(folders[0].contents.keys, equals: before.keys)
     }
 
     @Test("hold the state at their index, whatever is applied while they are taken")
@@ -109,24 +110,24 @@ import Testing
         let rig = try Self.halfWay()
         Self.change(rig)
         let (before, after) = try Self.restart(rig)
-        #expect(before != nil)
-        #expect(before == after)
+        expect(before != nil)
+        expect(before, equals: after)
     }
 
     @Test("would be seen to miss a key that changed") func plantedBug() throws {
         let rig = try Self.halfWay(fault: .snapshotMissesChangedKey)
         Self.change(rig)
         let (before, after) = try Self.restart(rig)
-        #expect(before != after)
+        expect(before, differsFrom: after)
     }
 
     @Test("a flush meanwhile is no part of it") func flush() throws {
         let rig = try Self.halfWay()
         let client = rig.connect()
-        #expect(rig.run([["FLUSHALL"]], on: client) == "+OK\r\n")
-        #expect(rig.run([["SET", "{b}s1", "new"]], on: client) == "+OK\r\n")
+        expect(rig.run([["FLUSHALL"]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["SET", "{b}s1", "new"]], on: client), equals: "+OK\r\n")
         let (before, after) = try Self.restart(rig)
-        #expect(before == after)
+        expect(before, equals: after)
     }
 
     @Test("half of one is ignored after a restart, and removed") func halfWritten() throws {
@@ -135,7 +136,7 @@ import Testing
         rig.folders[0].contents[.partialSnapshot(GroupID(1), LogIndex(30))] = [2, 1]
         let again = try LoopRig(folders: rig.folders)
         again.advance(milliseconds: 3000)
-        #expect(again.stateHash(of: 1) == before)
-        #expect(Self.partialFiles(of: again).isEmpty)
+        expect(again.stateHash(of: 1), equals: before)
+        expect(Self.partialFiles(of: again).isEmpty)
     }
 }

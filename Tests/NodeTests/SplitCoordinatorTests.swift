@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -26,20 +27,21 @@ import Topology
         case .unplannedVoter: plan.replicas.removeFirst()
         }
         let mayPropose = SplitCoordinator.mayPropose(plan, to: shard, now: ShardRig.now)
-        #expect(mayPropose == (obstacle == .nothing))
+        expect(mayPropose, equals: (obstacle == .nothing))
     }
 
     @Test("drains accepted requests, then proposes for the remaining voters") func draining() {
         var splits = SplitCoordinator()
         var shard = ShardRig.leader()
         _ = shard.append(.gatherPart(1))
-        #expect(splits.proposeOrDrain(ShardRig.split, of: index, shard) == nil)
-        #expect([splits.isDraining(index), splits.isDraining(ShardIndex(1))] == [true, false])
-        #expect(splits.endDraining() == [index])
+        expectNil(splits.proposeOrDrain(ShardRig.split, of: index, shard))
+        expect(
+            [splits.isDraining(index), splits.isDraining(ShardIndex(1))], equals: [true, false])
+        expect(splits.endDraining(), equals: [index])
         _ = shard.takeOpen()
         let split = splits.proposeOrDrain(ShardRig.split, of: index, shard)
-        #expect(split?.replicas == [ShardRig.members[0]])
-        #expect(splits.isDraining(index) == false)
+        expect(split?.replicas, equals: [ShardRig.members[0]])
+        expect(splits.isDraining(index), equals: false)
     }
 
     @Test("splits for load only if both halves are busy", arguments: [false, true])
@@ -53,9 +55,9 @@ import Topology
             splits.sampleLoad(of: index, machine, milliseconds: 100)
         }
         let halves = splits.halves(of: index, machine, byteCount: 0, seed: 1)
-        #expect(halves?.middle == (isSpread ? SlotID(8192) : nil))
+        expect(halves?.middle, equals: (isSpread ? SlotID(8192) : nil))
         splits.resetLoad(of: index)
-        #expect(splits.halves(of: index, machine, byteCount: 0, seed: 1) == nil)
+        expectNil(splits.halves(of: index, machine, byteCount: 0, seed: 1))
     }
 
     @Test("splits for size, unless one hash tag has all keys", arguments: ["", "{tag}"])
@@ -65,7 +67,7 @@ import Topology
         ShardRig.fill(machine, keyCount: 1000, prefix: prefix)
         splits.setLimits(byteCount: 50_000, requestRate: .max)
         let halves = splits.halves(of: index, machine, byteCount: machine.memoryByteCount, seed: 1)
-        #expect((halves?.areLarge == true) == prefix.isEmpty)
+        expect((halves?.areLarge == true), equals: prefix.isEmpty)
     }
 
     @Test("a retired replica releases its parent and orphans its children") func lineage() {
@@ -74,8 +76,8 @@ import Topology
         splits.link(child, toParent: index)
         for grandchild in [saved, unsaved] { splits.link(grandchild, toParent: child) }
         splits.unlink(saved)
-        #expect([splits.isParent(index), splits.hasParent(unsaved)] == [true, true])
-        #expect(splits.remove(child) == [unsaved])
-        #expect([splits.isParent(index), splits.hasParent(unsaved)] == [false, false])
+        expect([splits.isParent(index), splits.hasParent(unsaved)], equals: [true, true])
+        expect(splits.remove(child), equals: [unsaved])
+        expect([splits.isParent(index), splits.hasParent(unsaved)], equals: [false, false])
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -53,18 +54,18 @@ import Topology
         let hash = rig.run([["SCRIPT", "LOAD", "return 7"]], on: client).split(separator: "\r\n")[1]
         _ = rig.run([["SELECT", "5"], ["SET", "k", "4"]], on: plain)
         Self.split(rig)
-        #expect(rig.leader(of: Self.child) == 0 && Self.agree(rig))
-        #expect(
+        expect(rig.leader(of: Self.child) == 0 && Self.agree(rig))
+        expect(
             rig.status(0, group: 1)?.keyCount == 1
                 && rig.status(0, group: Self.child)?.keyCount == 3)
-        #expect(
+        expect(
             rig.run(
                 [["INCR", "{b}"], ["INCR", "{c}"], ["EVALSHA", String(hash), "1", "{c}"]],
-                on: client) == ":2\r\n:3\r\n:7\r\n")
-        #expect(rig.run([["INCR", "k"]], on: plain) == ":5\r\n")
-        #expect(rig.run([["CLUSTER", "SLOTS"]], on: client).contains(":4096\r\n:8191\r\n"))
+                on: client), equals: ":2\r\n:3\r\n:7\r\n")
+        expect(rig.run([["INCR", "k"]], on: plain), equals: ":5\r\n")
+        expect(rig.run([["CLUSTER", "SLOTS"]], on: client).contains(":4096\r\n:8191\r\n"))
         rig.advance(milliseconds: 1200)
-        #expect(rig.status(0, group: Self.child)?.keyCount == 2)
+        expect(rig.status(0, group: Self.child)?.keyCount, equals: 2)
     }
 
     @Test(
@@ -78,7 +79,7 @@ import Topology
         if change == 1 { _ = rig.run([["SET", "{c}", "1"]], on: other) }
         Self.split(rig)
         if change == 2 { _ = rig.run([["SET", "{c}", "1"]], on: other) }
-        #expect(rig.run([["EXEC"]], on: client) == (change == 0 ? "*1\r\n:2\r\n" : "*-1\r\n"))
+        expect(rig.run([["EXEC"]], on: client), equals: (change == 0 ? "*1\r\n:2\r\n" : "*-1\r\n"))
     }
 
     @Test(
@@ -88,17 +89,18 @@ import Topology
         let rig = try Self.rig(loops: loops, isSharded: true)
         let (holder, waiter) = (rig.connect(0), rig.connect(2, .plain))
         let limit = ["RATE.LIMIT", "{c}rate", "1", "60000"]
-        let token = try #require(
+        let token = try require(
             Int(
                 rig.run([["LOCK.ACQUIRE", "{c}", "a", "PX", "60000"]], on: holder).dropFirst()
                     .dropLast()))
-        #expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:1"))
-        #expect(
-            rig.run([["LOCK.ACQUIRE", "{c}", "b", "PX", "60000", "BLOCK", "0"]], on: waiter) == "")
+        expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:1"))
+        expect(
+            rig.run([["LOCK.ACQUIRE", "{c}", "b", "PX", "60000", "BLOCK", "0"]], on: waiter),
+            equals: "")
         Self.split(rig)
-        #expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:0") && rig.take(waiter) == "")
+        expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:0") && rig.take(waiter) == "")
         _ = rig.run([["LOCK.RELEASE", "{c}", "a"]], on: holder)
-        #expect(try #require(Int(rig.take(waiter).dropFirst().dropLast())) > token)
+        try expect(require(Int(rig.take(waiter).dropFirst().dropLast())), above: token)
     }
 
     @Test(
@@ -111,14 +113,14 @@ import Topology
             ["BLPOP", "{b}", "0"],
         ].map { words in
             let client = rig.connect(0)
-            #expect(rig.run([words], on: client) == "")
+            expect(rig.run([words], on: client), equals: "")
             return client
         }
         Self.split(rig)
         let moved = "-MOVED 7365 node0:7000\r\n"
-        #expect(clients.map(rig.take) == [moved, moved, ""])
+        expect(clients.map(rig.take), equals: [moved, moved, ""])
         _ = rig.run([["RPUSH", "{b}", "x"]], on: rig.connect(0))
-        #expect(rig.take(clients[2]).hasSuffix("x\r\n"))
+        expect(rig.take(clients[2]).hasSuffix("x\r\n"))
     }
 
     @Test("no request is done between the entry and its application")
@@ -132,11 +134,12 @@ import Topology
             return false
         }
         Self.split(rig)
-        #expect(
-            rig.run([["GET", "{c}"]], on: reader) + rig.run([["INCR", "{c}n"]], on: writer) == "")
+        expect(
+            rig.run([["GET", "{c}"]], on: reader) + rig.run([["INCR", "{c}n"]], on: writer),
+            equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(rig.take(reader) == "$-1\r\n" && rig.take(writer) == ":1\r\n")
+        expect(rig.take(reader) == "$-1\r\n" && rig.take(writer) == ":1\r\n")
     }
 
     @Test("a request that comes between two slices of the entry is done once")
@@ -151,7 +154,7 @@ import Topology
         }
         Self.split(rig)
         rig.advance(milliseconds: 200)
-        #expect(rig.run([["GET", "{c}"]], on: client) == ":1\r\n$1\r\n1\r\n")
+        expect(rig.run([["GET", "{c}"]], on: client), equals: ":1\r\n$1\r\n1\r\n")
     }
 
     @Test("a request that is on its way to the parent is not overtaken by one to the child")
@@ -165,14 +168,14 @@ import Topology
             return false
         }
         Self.split(rig)
-        #expect(rig.run([["RPUSH", "{c}", "1"]], on: client) == "")
+        expect(rig.run([["RPUSH", "{c}", "1"]], on: client), equals: "")
         // The refusal is lost, and comes with the next request of the channel.
         rig.delivers = { _, _, _ in true }
         rig.deliversBulk = { from, _ in from != 0 }
         rig.advance(milliseconds: 200)
         rig.deliversBulk = { _, _ in true }
-        #expect(rig.run([["RPUSH", "{c}", "2"]], on: client) == "")
-        #expect(rig.run([["LLEN", "{c}"]], on: rig.connect(0)) == ":0\r\n")
+        expect(rig.run([["RPUSH", "{c}", "2"]], on: client), equals: "")
+        expect(rig.run([["LLEN", "{c}"]], on: rig.connect(0)), equals: ":0\r\n")
     }
 
     @Test(
@@ -196,27 +199,28 @@ import Topology
         _ = rig.run([["SET", "{b}", "1"], ["SET", "{c}", "2"]], on: client)
         _ = rig.run([["SSUBSCRIBE", "{b}"]], on: rig.connect(1, .plain))
         Self.splitUnheard(rig)
-        #expect(rig.run([words], on: plain) == "")
+        expect(rig.run([words], on: plain), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 500)
         let answer = rig.take(plain)
-        #expect(answer.hasPrefix(reply))
+        expect(answer.hasPrefix(reply))
         switch words[0] {
         case "FLUSHALL":
-            #expect(rig.run([["GET", "{b}"], ["GET", "{c}"]], on: client) == "$-1\r\n$-1\r\n")
+            expect(
+                rig.run([["GET", "{b}"], ["GET", "{c}"]], on: client), equals: "$-1\r\n$-1\r\n")
         case "SCRIPT":
             let hash = String(answer.split(separator: "\r\n")[1])
-            #expect(
+            expect(
                 rig.run(
-                    [["EVALSHA", hash, "1", "{b}"], ["EVALSHA", hash, "1", "{c}"]], on: client)
-                    == ":7\r\n:7\r\n")
+                    [["EVALSHA", hash, "1", "{b}"], ["EVALSHA", hash, "1", "{c}"]], on: client),
+                equals: ":7\r\n:7\r\n")
         case "FUNCTION":
-            #expect(
-                rig.run([["FCALL", "f", "1", "{b}"], ["FCALL", "f", "1", "{c}"]], on: client)
-                    == ":7\r\n:7\r\n")
+            expect(
+                rig.run([["FCALL", "f", "1", "{b}"], ["FCALL", "f", "1", "{c}"]], on: client),
+                equals: ":7\r\n:7\r\n")
         case "SCAN":
             let cursor = String(answer.split(separator: "\r\n")[2])
-            #expect(
+            expect(
                 answer.contains("{b}")
                     && rig.run([["SCAN", cursor, "COUNT", "1000"]], on: plain).contains("{c}"))
         default: break
@@ -234,11 +238,11 @@ import Topology
         _ = rig.run([["SPUBLISH", "{c}", "two"]], on: publisher)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.run([["SPUBLISH", "{c}", "three"]], on: publisher) == ":1\r\n")
+        expect(rig.run([["SPUBLISH", "{c}", "three"]], on: publisher), equals: ":1\r\n")
         let heard = rig.take(subscriber).split(separator: "\r\n").filter {
             ["one", "two", "three"].contains(String($0))
         }
-        #expect(heard == ["one", "two", "three"] && !rig.isClosed(subscriber))
+        expect(heard == ["one", "two", "three"] && !rig.isClosed(subscriber))
     }
 
     @Test("a feed that misses a split resumes at the parent's next leader, and then at the child")
@@ -254,8 +258,9 @@ import Topology
         rig.crash(0)
         rig.unlink(0)
         rig.advance(milliseconds: 3000)
-        #expect(
-            rig.take(subscriber) == ["one", "two"].map { resp(["smessage", "{c}", $0]) }.joined())
+        expect(
+            rig.take(subscriber),
+            equals: ["one", "two"].map { resp(["smessage", "{c}", $0]) }.joined())
     }
 
     @Test("a subscriber whose node doesn't learn of the split is disconnected")
@@ -265,7 +270,7 @@ import Topology
         _ = rig.run([["SUBSCRIBE", "{c}"]], on: client)
         Self.splitUnheard(rig)
         rig.advance(milliseconds: 5200)
-        #expect(rig.isClosed(client))
+        expect(rig.isClosed(client))
     }
 
     @Test(
@@ -279,22 +284,22 @@ import Topology
             rig.emptyReserve(of: node)
         }
         Self.split(rig)
-        #expect(rig.run([["INCR", "{c}"]], on: rig.connect(0)) == ":2\r\n")
+        expect(rig.run([["INCR", "{c}"]], on: rig.connect(0)), equals: ":2\r\n")
         for node in 0..<3 {
-            #expect(rig.counters(node).snapshotsTaken == 0)
+            expect(rig.counters(node).snapshotsTaken, equals: 0)
             rig.crash(node)
             rig.setDisk(of: node)
             try rig.start(node)
-            #expect(rig.inspect(node, group: Self.child)?.awaitsParent == true)
+            expect(rig.inspect(node, group: Self.child)?.awaitsParent, equals: true)
         }
         rig.advance(milliseconds: 3000)
         rig.lead(0, group: Self.child)
-        #expect(rig.run([["INCR", "{c}"]], on: rig.connect(0)) == ":3\r\n")
+        expect(rig.run([["INCR", "{c}"]], on: rig.connect(0)), equals: ":3\r\n")
         rig.crash(1)
         try rig.start(1)
-        #expect(rig.inspect(1, group: Self.child)?.awaitsParent == false)
+        expect(rig.inspect(1, group: Self.child)?.awaitsParent, equals: false)
         rig.advance(milliseconds: 1000)
-        #expect(Self.agree(rig))
+        expect(Self.agree(rig))
     }
 
     @Test("a replica that gets a snapshot instead of the entry gets one of the child too")
@@ -306,7 +311,7 @@ import Topology
         rig.advance(milliseconds: 500)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 5000)
-        #expect(rig.counters(2).splits == 0 && Self.agree(rig))
+        expect(rig.counters(2).splits == 0 && Self.agree(rig))
     }
 
     @Test("a backup doesn't get half of the shard that it has asked about")
@@ -320,9 +325,9 @@ import Topology
         }
         let before = index()
         Self.split(rig)
-        #expect(rig.run([["BACKUP.READ", "0", before, "0"]], on: client).hasPrefix("-NOSNAPSHOT"))
-        #expect(rig.run([["BACKUP.SHARD", "0"]], on: client).hasSuffix(":0\r\n:4095\r\n"))
-        #expect(rig.run([["BACKUP.READ", "0", index(), "0"]], on: client).hasPrefix("*3"))
+        expect(rig.run([["BACKUP.READ", "0", before, "0"]], on: client).hasPrefix("-NOSNAPSHOT"))
+        expect(rig.run([["BACKUP.SHARD", "0"]], on: client).hasSuffix(":0\r\n:4095\r\n"))
+        expect(rig.run([["BACKUP.READ", "0", index(), "0"]], on: client).hasPrefix("*3"))
     }
 
     @Test(
@@ -341,6 +346,6 @@ import Topology
             rig.advance(milliseconds: 100)
         }
         let halves = ShardHalves(middle: SlotID(4096), areLarge: true, areBusy: true)
-        #expect(rig.status(0, group: 1)?.halves == (areDivided ? halves : nil))
+        expect(rig.status(0, group: 1)?.halves, equals: (areDivided ? halves : nil))
     }
 }

@@ -1,4 +1,5 @@
 import Consensus
+import Expectations
 import NodeProtocol
 import Primitives
 import Testing
@@ -18,16 +19,16 @@ import Topology
         rig.link()
         (writer, reader) = (rig.connect(0, .plain), rig.connect(1, .plain))
         set("a")
-        #expect(rig.run([["CLIENT", "MAX-STALENESS", "200"]], on: reader) == "+OK\r\n")
+        expect(rig.run([["CLIENT", "MAX-STALENESS", "200"]], on: reader), equals: "+OK\r\n")
         rig.advance(milliseconds: 10)
-        #expect(rig.run([get], on: reader) == bulk("a"))
+        expect(rig.run([get], on: reader), equals: bulk("a"))
         rig.advance(milliseconds: 100)
     }
 
     private func bulk(_ value: String) -> String { "$\(value.utf8.count)\r\n\(value)\r\n" }
 
     private func set(_ words: String...) {
-        #expect(rig.run([["SET", "k"] + words], on: writer) == "+OK\r\n")
+        expect(rig.run([["SET", "k"] + words], on: writer), equals: "+OK\r\n")
     }
 
     /// Node 1 hears nothing more of Raft, but can still forward requests.
@@ -37,13 +38,13 @@ import Topology
         deafenFollower()
         set("b")
         rig.advance(milliseconds: 100)
-        #expect(rig.run([get, get], on: reader) == bulk("a") + bulk("a"))
-        #expect(rig.counters(1).staleReads == 2)
+        expect(rig.run([get, get], on: reader), equals: bulk("a") + bulk("a"))
+        expect(rig.counters(1).staleReads, equals: 2)
         rig.advance(milliseconds: 110)
         let early = rig.run([get], on: reader)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 300)
-        #expect(early + rig.take(reader) == bulk("b"))
+        expect(early + rig.take(reader), equals: bulk("b"))
     }
 
     @Test func aLateResponseProvesOnlyWhenItsProbeWasSent() {
@@ -55,9 +56,9 @@ import Topology
         rig.advance(milliseconds: 60)
         set("b")
         rig.advance(milliseconds: 210)
-        #expect(held.count == 1)
+        expect(held.count, equals: 1)
         for message in held { rig.deliver(message) }
-        #expect(rig.run([get], on: reader) != bulk("a"))
+        expect(rig.run([get], on: reader), differsFrom: bulk("a"))
     }
 
     @Test(arguments: [
@@ -70,7 +71,7 @@ import Topology
         _ = rig.run(commands, on: reader)
         let early = rig.run([get], on: reader)
         rig.advance(milliseconds: 150)
-        #expect(early + rig.take(reader) == bulk("b"))
+        expect(early + rig.take(reader), equals: bulk("b"))
     }
 
     @Test(arguments: [["CLIENT", "MAX-STALENESS", "0"], ["RESET"], ["WATCH", "k"]])
@@ -80,16 +81,16 @@ import Topology
         let early = rig.run([get, command, get], on: reader)
         rig.advance(milliseconds: 150)
         let replies = early + rig.take(reader)
-        #expect(replies.hasPrefix(bulk("a")) && replies.hasSuffix(bulk("b")))
+        expect(replies.hasPrefix(bulk("a")) && replies.hasSuffix(bulk("b")))
     }
 
     @Test func anExpiredKeyIsNotServed() {
         set("b", "PX", "150")
         rig.advance(milliseconds: 100)
         deafenFollower()
-        #expect(rig.run([get], on: reader) == bulk("b"))
+        expect(rig.run([get], on: reader), equals: bulk("b"))
         rig.advance(milliseconds: 70)
-        #expect(rig.run([get], on: reader) != bulk("b"))
+        expect(rig.run([get], on: reader), differsFrom: bulk("b"))
     }
 
     @Test func otherClientsStayLinearizable() {
@@ -98,19 +99,19 @@ import Topology
         let other = rig.connect(1, .plain)
         let early = rig.run([get], on: other)
         rig.advance(milliseconds: 150)
-        #expect(early + rig.take(other) == bulk("b"))
+        expect(early + rig.take(other), equals: bulk("b"))
     }
 
     @Test func probesEndAMinuteAfterTheLastRead() {
         rig.advance(milliseconds: 60_100)
         let count = rig.counters(1).readIndexRequests
         rig.advance(milliseconds: 1000)
-        #expect(count > 1000 && rig.counters(1).readIndexRequests == count)
+        expect(count > 1000 && rig.counters(1).readIndexRequests == count)
     }
 
     @Test(arguments: ["-1", "3600001", "1s"])
     func refusesABadBound(text: String) {
-        #expect(
+        expect(
             rig.run([["CLIENT", "MAX-STALENESS", text]], on: reader).hasPrefix(
                 "-ERR the bound must be"))
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -20,39 +21,40 @@ import Testing
                 ["SET", "k", "word"], ["OBJECT", "ENCODING", "k"], ["SET", "k", "1"],
                 ["OBJECT", "ENCODING", "k"], ["OBJECT", "REFCOUNT", "other"],
             ], on: client)
-        #expect(replies == "+OK\r\n$6\r\nembstr\r\n+OK\r\n$3\r\nint\r\n$-1\r\n")
+        expect(replies, equals: "+OK\r\n$6\r\nembstr\r\n+OK\r\n$3\r\nint\r\n$-1\r\n")
         // Behind no write of its own it is served under the lease.
-        #expect(rig.run([["OBJECT", "ENCODING", "k"]], on: client) == "$3\r\nint\r\n")
-        #expect(rig.run([["OBJECT", "REFCOUNT", "k"]], on: client) == ":1\r\n")
+        expect(rig.run([["OBJECT", "ENCODING", "k"]], on: client), equals: "$3\r\nint\r\n")
+        expect(rig.run([["OBJECT", "REFCOUNT", "k"]], on: client), equals: ":1\r\n")
     }
 
     @Test("a subcommand finds that a key has ended") func expiry() throws {
         let rig = try founded(loops: 1)
         let client = rig.connect()
-        #expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client) == "+OK\r\n")
+        expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 60)
-        #expect(rig.run([["OBJECT", "ENCODING", "a"]], on: client) == "$-1\r\n")
+        expect(rig.run([["OBJECT", "ENCODING", "a"]], on: client), equals: "$-1\r\n")
     }
 
     @Test("a subcommand without a lease waits for a round, and other nodes redirect it")
     func round() throws {
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
         rig.link(applyLevel: ApplyLevel.first)
-        let leader = try #require(rig.leader(of: 1))
+        let leader = try require(rig.leader(of: 1))
         let client = rig.connect(leader)
-        #expect(rig.run([["SET", "{b}", "1"]], on: client) == "+OK\r\n")
-        #expect(rig.run([["OBJECT", "ENCODING", "{b}"]], on: client) == "$3\r\nint\r\n")
+        expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["OBJECT", "ENCODING", "{b}"]], on: client), equals: "$3\r\nint\r\n")
         let other = rig.connect((leader + 1) % 3)
-        #expect(rig.run([["OBJECT", "ENCODING", "{b}"]], on: other).hasPrefix("-MOVED "))
-        #expect(rig.run([["OBJECT", "HELP"]], on: other).hasPrefix("*11\r\n+OBJECT"))
+        expect(rig.run([["OBJECT", "ENCODING", "{b}"]], on: other).hasPrefix("-MOVED "))
+        expect(rig.run([["OBJECT", "HELP"]], on: other).hasPrefix("*11\r\n+OBJECT"))
     }
 
     @Test("what is wrong with a subcommand is said as Redis says it") func errors() throws {
         let rig = try founded(loops: 1)
         let replies = rig.run(
             [["OBJECT"], ["OBJECT", "ENCODING"], ["OBJECT", "COLOUR", "k"]], on: rig.connect())
-        #expect(
-            replies == "-ERR wrong number of arguments for 'object' command\r\n"
+        expect(
+            replies,
+            equals: "-ERR wrong number of arguments for 'object' command\r\n"
                 + "-ERR wrong number of arguments for 'object|encoding' command\r\n"
                 + "-ERR unknown subcommand 'COLOUR'. Try OBJECT HELP.\r\n")
     }
@@ -67,8 +69,9 @@ import Testing
                 ["MSETEX", "1", "a", "1", "b", "2"], ["MSETEX", "3", "a", "1", "b", "2"],
                 ["MSETEX", "x", "a", "1"], ["GET", "{k}b"],
             ], on: client)
-        #expect(
-            replies == ":1\r\n-CROSSSLOT Keys in request don't hash to the same slot\r\n"
+        expect(
+            replies,
+            equals: ":1\r\n-CROSSSLOT Keys in request don't hash to the same slot\r\n"
                 + "-ERR syntax error\r\n-ERR wrong number of key-value pairs\r\n"
                 + "-ERR invalid numkeys value\r\n$1\r\n2\r\n")
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -20,9 +21,9 @@ import Testing
     {
         var backoff = TrialBackoff()
         let count = trialCount(of: 100 * TrialBackoff.longestSkip, &backoff)
-        #expect((100...110).contains(count))
+        expect((100...110).contains(count))
         let isAdmitted = backoff.admits(poller, now: .zero)
-        #expect(isAdmitted)
+        expect(isAdmitted)
     }
 
     @Test("a pause earns a trial, and a success ends the backoff") func recovers() {
@@ -30,9 +31,9 @@ import Testing
         _ = trialCount(of: 1000, &backoff)
         let later = Instant.zero.advanced(milliseconds: TrialBackoff.retryMilliseconds)
         let admissions = [backoff.admits(writer, now: .zero), backoff.admits(writer, now: later)]
-        #expect(admissions == [false, true])
+        expect(admissions, equals: [false, true])
         backoff.noteSuccess(of: writer)
         let count = trialCount(of: 2, &backoff)
-        #expect(count == 2)
+        expect(count, equals: 2)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -21,8 +22,8 @@ import Testing
 
     private func expectEqualStates(_ rig: ClusterRig) throws {
         rig.advance(milliseconds: 200)
-        let hash = try #require(rig.stateHash(0))
-        #expect(rig.stateHash(1) == hash && rig.stateHash(2) == hash)
+        let hash = try require(rig.stateHash(0))
+        expect(rig.stateHash(1) == hash && rig.stateHash(2) == hash)
     }
 
     @Test(
@@ -32,15 +33,16 @@ import Testing
         let rig = try cluster(level: level)
         let client = rig.connect(0)
         let keys = (0..<20).map { "{b}\($0)" }
-        #expect(
-            rig.run([Self.eval(99, offset: 0), ["DEL", "{b}done"]], on: client) == ":1\r\n:1\r\n")
+        expect(
+            rig.run([Self.eval(99, offset: 0), ["DEL", "{b}done"]], on: client),
+            equals: ":1\r\n:1\r\n")
         let removal = ["EVAL", "return redis.call('DEL', KEYS[1])", "1", "{b}99"]
         let replies = rig.run((0..<20).map { Self.eval($0) } + [removal], on: client)
             .split(separator: "\r\n")
-        #expect(replies.count { $0.hasPrefix("-OOM") } == 20 - doneCount)
-        #expect(replies.count == 21 && replies.last == ":1")
-        #expect(rig.run([["EXISTS"] + keys], on: client) == ":\(doneCount)\r\n")
-        #expect(rig.run([["GET", "{b}done"]], on: client).hasSuffix("\r\n\(doneCount)\r\n"))
+        expect(replies.count { $0.hasPrefix("-OOM") }, equals: 20 - doneCount)
+        expect(replies.count == 21 && replies.last == ":1")
+        expect(rig.run([["EXISTS"] + keys], on: client), equals: ":\(doneCount)\r\n")
+        expect(rig.run([["GET", "{b}done"]], on: client).hasSuffix("\r\n\(doneCount)\r\n"))
         try expectEqualStates(rig)
         rig.crash(2)
         try rig.start(2)
@@ -56,7 +58,7 @@ import Testing
         let growing = [["MULTI"], ["DEL", "{b}0"], ["COPY", "{b}1", "{b}copy"], ["EXEC"]]
         let freeing = [["MULTI"], ["DEL", "{b}0"], ["EXEC"]]
         let replies = rig.run((0..<10).map { Self.eval($0) } + growing + freeing, on: client)
-        #expect(replies.contains("-EXECABORT") && replies.hasSuffix("*1\r\n:1\r\n"), "\(replies)")
+        expect(replies.contains("-EXECABORT") && replies.hasSuffix("*1\r\n:1\r\n"), "\(replies)")
         try expectEqualStates(rig)
     }
 
@@ -65,15 +67,15 @@ import Testing
         let rig = try cluster()
         let client = rig.connect(0)
         let id = rig.run([["XADD", "{b}clock", "*", "f", "v"]], on: client)
-        let time = try #require(Int(id.split(separator: "\r\n")[1].prefix { $0 != "-" }))
+        let time = try require(Int(id.split(separator: "\r\n")[1].prefix { $0 != "-" }))
         let day = 86_400_000
         let every = ["STREAM.EVERY", "{b}s", "job", "\(day)", "OFFSET", "\((time + 500) % day)"]
-        #expect(rig.run([every + ["*", "f", "v"]], on: client).hasPrefix("$"))
-        #expect(rig.run([Self.eval(0, offset: 1_100_000)], on: client) == ":1\r\n")
+        expect(rig.run([every + ["*", "f", "v"]], on: client).hasPrefix("$"))
+        expect(rig.run([Self.eval(0, offset: 1_100_000)], on: client), equals: ":1\r\n")
         rig.advance(milliseconds: 1000)
-        #expect(rig.run([["XLEN", "{b}s"], ["DEL", "{b}0"]], on: client) == ":0\r\n:1\r\n")
+        expect(rig.run([["XLEN", "{b}s"], ["DEL", "{b}0"]], on: client), equals: ":0\r\n:1\r\n")
         rig.advance(milliseconds: 4000)
-        #expect(rig.run([["XLEN", "{b}s"]], on: client) == ":1\r\n")
+        expect(rig.run([["XLEN", "{b}s"]], on: client), equals: ":1\r\n")
         try expectEqualStates(rig)
     }
 
@@ -83,17 +85,17 @@ import Testing
         let every = ["STREAM.EVERY", "{b}s", "job"]
         _ = rig.run([every + ["100", "*", "f", "v"], Self.eval(0, offset: 1_100_000)], on: client)
         rig.advance(milliseconds: 200)
-        #expect(rig.run([every + ["50", "*", "f", "v"]], on: client).hasPrefix("-OOM"))
-        #expect(rig.run([every + ["0"]], on: client).hasPrefix("$"))
+        expect(rig.run([every + ["50", "*", "f", "v"]], on: client).hasPrefix("-OOM"))
+        expect(rig.run([every + ["0"]], on: client).hasPrefix("$"))
     }
 
     @Test("budgets and full databases keep their form in the log") func encoding() {
         var mask = DatabaseMask()
-        #expect(mask.encode() == [])
+        expect(mask.encode(), equals: [])
         mask.insert(.sharded)
         mask.insert(.whole(15))
-        #expect(mask.encode() == [1, 0, 1, 0])
-        #expect(EntryCommandKind.budget.rawValue == 134)
-        #expect(EntryBudget.encode(byteCount: 258) == [2, 1, 0, 0, 0, 0, 0, 0])
+        expect(mask.encode(), equals: [1, 0, 1, 0])
+        expect(EntryCommandKind.budget.rawValue, equals: 134)
+        expect(EntryBudget.encode(byteCount: 258), equals: [2, 1, 0, 0, 0, 0, 0, 0])
     }
 }

@@ -1,4 +1,5 @@
 import Commands
+import Expectations
 import Primitives
 import Testing
 
@@ -47,7 +48,7 @@ import Testing
 
         func login(_ node: Int, password: String = "pw") -> ClusterRig.Client {
             let client = rig.connect(node, .plain)
-            #expect(rig.run([["AUTH", "app", password]], on: client) == "+OK\r\n")
+            expect(rig.run([["AUTH", "app", password]], on: client), equals: "+OK\r\n")
             return client
         }
     }
@@ -63,7 +64,7 @@ import Testing
         ]
         let first = users.rig.run(requests, on: client)
         users.rig.link()
-        #expect(first.hasSuffix(":1\r\n") && users.rig.run(requests, on: client) == first)
+        expect(first.hasSuffix(":1\r\n") && users.rig.run(requests, on: client) == first)
     }
 
     @Test(
@@ -81,13 +82,13 @@ import Testing
             """
         let eval = ["EVAL", script, "0"]
         let reply = rig.run(isQueued ? [["MULTI"], eval, ["EXEC"]] : [eval], on: admin.login(node))
-        #expect(reply.hasSuffix(":0\r\n"))
-        #expect(
-            rig.run([["MGET", "a2", "b"]], on: rig.connect(0, .plain))
-                == "*2\r\n$5\r\nfalse\r\n$-1\r\n")
+        expect(reply.hasSuffix(":0\r\n"))
+        expect(
+            rig.run([["MGET", "a2", "b"]], on: rig.connect(0, .plain)),
+            equals: "*2\r\n$5\r\nfalse\r\n$-1\r\n")
         rig.advance(milliseconds: 1000)
         for group: UInt32 in [1, 2] {
-            #expect(rig.stateHash(0, group: group) == rig.stateHash(2, group: group))
+            expect(rig.stateHash(0, group: group), equals: rig.stateHash(2, group: group))
         }
     }
 
@@ -95,12 +96,12 @@ import Testing
         let admin = try Operator()
         try admin.set("on >pw +@all ~a*")
         let client = admin.login(0)
-        #expect(
+        expect(
             admin.rig.run([["eval\0", "return 1", "0"]], on: client).hasPrefix(
                 "-ERR unknown command"))
         let reply = admin.rig.run(
             [["EVAL", "return redis.call('eval\\0', 'return 1', 0)", "0"]], on: client)
-        #expect(reply.hasPrefix("-ERR Unknown Redis command called from script"))
+        expect(reply.hasPrefix("-ERR Unknown Redis command called from script"))
     }
 
     @Test("a guard that is not allowed any more ends the whole transaction") func guarded() throws {
@@ -109,10 +110,10 @@ import Testing
         let client = admin.login(1)
         _ = admin.rig.run([["MULTI"], ["ONCE", "job", "PX", "1000"], ["INCR", "n"]], on: client)
         try admin.set("on >pw +@all -once ~*")
-        #expect(
+        expect(
             admin.rig.run([["EXEC"]], on: client).hasPrefix(
                 "-EXECABORT Transaction discarded because of: NOPERM"))
-        #expect(admin.rig.run([["GET", "n"]], on: client) == "$-1\r\n")
+        expect(admin.rig.run([["GET", "n"]], on: client), equals: "$-1\r\n")
     }
 
     @Test("who has logged in before the node knew its users isn't served when its patience ends")
@@ -122,9 +123,9 @@ import Testing
         }
         let client = admin.rig.connect(2, .plain)
         try admin.set("on >pw +@all ~*", of: .standard)
-        #expect(admin.rig.run([["GET", "a"]], on: client) == "")
+        expect(admin.rig.run([["GET", "a"]], on: client), equals: "")
         admin.rig.advance(milliseconds: 5200)
-        #expect(admin.rig.take(client).hasPrefix("-NOAUTH"))
+        expect(admin.rig.take(client).hasPrefix("-NOAUTH"))
     }
 
     @Test("backups need rights on all keys, and the log of denials keeps only the start of a name")
@@ -134,10 +135,10 @@ import Testing
         let (rig, client) = (admin.rig, admin.login(0))
         _ = rig.run([["CLIENT", "SETNAME", String(repeating: "n", count: 5000)]], on: client)
         for request in [["BACKUP.READ", "0", "0", "0"], ["BACKUP.WRITE", "0", "b", "0", "x"]] {
-            #expect(rig.run([request], on: client).hasPrefix("-NOPERM"))
+            expect(rig.run([request], on: client).hasPrefix("-NOPERM"))
         }
         let log = rig.run([["ACL", "LOG"]], on: client)
-        #expect(log.contains("name=nnn") && log.utf8.count < 3000)
+        expect(log.contains("name=nnn") && log.utf8.count < 3000)
     }
 
     @Test(
@@ -152,15 +153,15 @@ import Testing
         rig.delivers = { _, to, message in to != 2 || message.group != .directory }
         try admin.set("on >new +@all ~*")
         let client = rig.connect(2, .plain)
-        #expect(rig.run([["AUTH", "app", "old"]], on: client) == "")
+        expect(rig.run([["AUTH", "app", "old"]], on: client), equals: "")
         rig.advance(milliseconds: 5200)
-        #expect(rig.take(client) == "+OK\r\n")
+        expect(rig.take(client), equals: "+OK\r\n")
         let implicit = rig.connect(2, .plain)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        #expect(rig.run([["ACL", "WHOAMI"]], on: client) == "$3\r\napp\r\n")
+        expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$3\r\napp\r\n")
         rig.tell(2, .usersAreCurrent(DirectoryState()))
-        #expect(rig.run([["ACL", "WHOAMI"]], on: client) == "$7\r\ndefault\r\n")
-        #expect(rig.run([["PING"]], on: implicit) == "+PONG\r\n")
+        expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$7\r\ndefault\r\n")
+        expect(rig.run([["PING"]], on: implicit), equals: "+PONG\r\n")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -21,7 +22,7 @@ import Topology
         try world.startAll()
         for index in world.machines.indices {
             for other in world.machines.indices where other != index {
-                let node = try #require(world.node(other))
+                let node = try require(world.node(other))
                 let level = older.contains(index) || older.contains(other) ? 14 : ApplyLevel.newest
                 world.act(on: index) { $0.linkUp(node, applyLevel: level, now: $1, into: &$2) }
             }
@@ -40,7 +41,7 @@ import Topology
                 if case .createShards(let proposed) = entry.command { plans = proposed }
             }
         }
-        return try #require(plans)
+        return try require(plans)
     }
 
     private static func zones(of nodes: [NodeID], _ world: HomeWorld) -> String {
@@ -61,13 +62,13 @@ import Topology
     func separation(zones: String, seedCount: Int, first: String, later: String) throws {
         let world = try Self.started(zones, seedCount: seedCount, seed: UInt64(zones.count))
         let plans = try Self.firstPlans(world, within: 9_000)
-        #expect(plans.allSatisfy { Self.zones(of: $0.nodes, world) == "abc" })
-        #expect(Self.voterZones(world) == first)
+        expect(plans.allSatisfy { Self.zones(of: $0.nodes, world) == "abc" })
+        expect(Self.voterZones(world), equals: first)
         world.run(milliseconds: 8_000)
         if later.isEmpty {
-            #expect(["aabbc", "aabcc", "abbcc"].contains(Self.voterZones(world)))
+            expect(["aabbc", "aabcc", "abbcc"].contains(Self.voterZones(world)))
         } else {
-            #expect(Self.voterZones(world) == later)
+            expect(Self.voterZones(world), equals: later)
         }
     }
 
@@ -77,7 +78,7 @@ import Topology
     func seedsOnly(zones: String) throws {
         let world = try Self.started(zones, seedCount: 3, seed: 1)
         let seeds = (0..<3).compactMap(world.node).sorted()
-        #expect(try Self.firstPlans(world, within: 9_000).allSatisfy { $0.nodes == seeds })
+        expect(try Self.firstPlans(world, within: 9_000).allSatisfy { $0.nodes == seeds })
     }
 
     @Test("an older node is not awaited", arguments: 0..<4) func olderNode(index: Int) throws {
@@ -85,7 +86,7 @@ import Topology
         _ = try Self.firstPlans(world, within: 6_000)
         world.run(milliseconds: 1_000)
         let shards = world.machines[0].directory.shards
-        #expect(shards.count == 6 && world.machines.allSatisfy { $0.directory.shards == shards })
+        expect(shards.count == 6 && world.machines.allSatisfy { $0.directory.shards == shards })
     }
 
     @Test("a node that never reports its zone delays the shards only for a while") func silentNode()
@@ -114,6 +115,6 @@ import Topology
                 seeds: nodes, joining: [], levels: levels, directory: directory,
                 now: Instant.zero.advanced(milliseconds: milliseconds))?.keys
         }
-        #expect(holders == [nil, nil, nodes])
+        expect(holders, equals: [nil, nil, nodes])
     }
 }

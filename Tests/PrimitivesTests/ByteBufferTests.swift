@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -52,12 +53,12 @@ import Testing
             default: buffer.reserveCapacity(generator.below(500))
             }
             let (found, word) = ([UInt8](copying: buffer.span), buffer.firstWord)
-            #expect(found == expected)
+            expect(found, equals: expected)
             for (place, byte) in expected.prefix(8).enumerated() {
-                #expect(UInt8(truncatingIfNeeded: word >> (8 * place)) == byte)
+                expect(UInt8(truncatingIfNeeded: word >> (8 * place)), equals: byte)
             }
         }
-        #expect(others.allSatisfy { $0.array == $0.copy })
+        expect(others.allSatisfy { $0.array == $0.copy })
     }
 
     @Test("keeps its memory when it is emptied, unless that is much") func memory() {
@@ -67,13 +68,13 @@ import Testing
         buffer.append(copying: [UInt8](repeating: 1, count: 70_000).span)
         buffer.removeAll()
         let left = buffer.capacity
-        #expect(kept >= 1000 && left == 0)
+        expect(kept >= 1000 && left == 0)
         // It takes as much again at once, and doesn't keep that for little.
         buffer.append(1)
         let again = buffer.capacity
         buffer.removeAll()
         buffer.append(1)
         let last = buffer.capacity
-        #expect(again >= 70_000 && last <= 1 << 17)
+        expect(again >= 70_000 && last <= 1 << 17)
     }
 }

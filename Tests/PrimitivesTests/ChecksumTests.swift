@@ -1,4 +1,5 @@
 import CPrimitives
+import Expectations
 import Primitives
 import Testing
 
@@ -6,16 +7,16 @@ import Testing
     private let digits = [UInt8]("123456789".utf8)
 
     @Test("CRC-32C has its catalogued check value") func crc32cCheckValue() {
-        #expect(crc32c(digits.span) == 0xE306_9283)
+        expect(crc32c(digits.span), equals: 0xE306_9283)
     }
 
     @Test("the processor's CRC-32C and the table's agree", arguments: [0, 1, 7, 8, 9, 63, 1000])
     func bothAgree(byteCount: Int) {
         var generator = SeededGenerator(seed: UInt64(byteCount))
         let bytes = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
-        #expect(
-            unsafe martlet_crc32c(5, bytes, bytes.count)
-                == martlet_crc32c_portable(5, bytes, bytes.count))
+        unsafe expect(
+            martlet_crc32c(5, bytes, bytes.count),
+            equals: martlet_crc32c_portable(5, bytes, bytes.count))
     }
 
     @Test("CRC-16 of any length is what its definition says", arguments: 0..<40)
@@ -29,11 +30,11 @@ import Testing
                 expected = expected & 0x8000 != 0 ? expected << 1 ^ 0x1021 : expected << 1
             }
         }
-        #expect(crc16(bytes.span) == expected)
+        expect(crc16(bytes.span), equals: expected)
     }
 
     @Test("CRC-16 has the check value of the Redis Cluster specification") func crc16CheckValue() {
-        #expect(crc16(digits.span) == 0x31C3)
+        expect(crc16(digits.span), equals: 0x31C3)
     }
 
     @Test(
@@ -43,7 +44,7 @@ import Testing
             ("foo{{bar}}zap", "{bar"), ("foo{bar}{zap}", "bar"),
         ])
     func hashTags(left: String, right: String) {
-        #expect(SlotID(key: [UInt8](left.utf8).span) == SlotID(key: [UInt8](right.utf8).span))
+        expect(SlotID(key: [UInt8](left.utf8).span), equals: SlotID(key: [UInt8](right.utf8).span))
     }
 
     @Test("a hash tag is found wherever it lies") func placesOfTags() {
@@ -59,12 +60,12 @@ import Testing
                 expected = open + 1..<close
             }
             let found = SlotID.hashTag(of: key.span)
-            #expect(found == expected, "\(key)")
+            expect(found, equals: expected, "\(key)")
         }
     }
 
     @Test("an empty hash tag does not count") func emptyTag() {
         let key = [UInt8]("foo{}{bar}".utf8)
-        #expect(SlotID(key: key.span).rawValue == crc16(key.span) & 0x3FFF)
+        expect(SlotID(key: key.span).rawValue, equals: crc16(key.span) & 0x3FFF)
     }
 }

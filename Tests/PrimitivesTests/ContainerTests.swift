@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -15,10 +16,10 @@ import Testing
                 map[key, default: 0] += 1
                 model[key, default: 0] += 1
             }
-            #expect(map[key] == model[key])
+            expect(map[key], equals: model[key])
         }
-        #expect(map.keys == model.keys.sorted())
-        #expect(map.map { model[$0.0] == $0.1 }.allSatisfy { $0 })
+        expect(map.keys, equals: model.keys.sorted())
+        expect(map.map { model[$0.0] == $0.1 }.allSatisfy { $0 })
     }
 
     @Test("reads back what was written") func roundTrip() throws {
@@ -28,10 +29,10 @@ import Testing
         bytes.append(sized: "grüß")
         bytes.append(Address(host: "::1", port: 7))
         var reader = ByteReader(bytes)
-        #expect(try reader.read(Int64.self, "a") == -2)
-        #expect(try reader.read(UInt16.self, "b") == 0xBEEF)
-        #expect(try reader.readText("c") == "grüß")
-        #expect(try reader.readAddress("d").description == "[::1]:7")
+        try expect(reader.read(Int64.self, "a"), equals: -2)
+        try expect(reader.read(UInt16.self, "b"), equals: 0xBEEF)
+        try expect(reader.readText("c"), equals: "grüß")
+        try expect(reader.readAddress("d").description, equals: "[::1]:7")
         try reader.expectEnd("end")
     }
 
@@ -46,7 +47,8 @@ import Testing
 
     @Test("the generator's first numbers never change") func goldenNumbers() {
         var generator = SeededGenerator(seed: 0)
-        #expect(
-            [generator.next(), generator.next()] == [0x99EC_5F36_CB75_F2B4, 0xBF6E_1F78_4956_452A])
+        expect(
+            [generator.next(), generator.next()],
+            equals: [0x99EC_5F36_CB75_F2B4, 0xBF6E_1F78_4956_452A])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -5,9 +6,9 @@ import Testing
     @Test("the databases that are named differ from the others") func reading() throws {
         let rules = try EvictionRules(
             .allKeysLRU, except: " 0:NoEviction  2:allkeys-lfu:1gb", zero: .sharded)
-        #expect(rules[.sharded].policy == .none && rules[.whole(0)].policy == .allKeysLRU)
-        #expect(rules[.whole(2)].policy == .allKeysLFU && rules[.whole(2)].quota == 1 << 30)
-        #expect(rules.evicts && rules.hasQuota)
+        expect(rules[.sharded].policy == .none && rules[.whole(0)].policy == .allKeysLRU)
+        expect(rules[.whole(2)].policy == .allKeysLFU && rules[.whole(2)].quota == 1 << 30)
+        expect(rules.evicts && rules.hasQuota)
     }
 
     @Test(
@@ -23,6 +24,6 @@ import Testing
         let failure = #expect(throws: EvictionRules.Failure.self) {
             try EvictionRules(except: text)
         }
-        #expect(failure?.text.hasPrefix(reason) ?? false)
+        expect(failure?.text.hasPrefix(reason) ?? false)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -9,17 +10,17 @@ import Testing
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
         ] as [(Int64, String)])
     func roundTrip(time: Int64, text: String) {
-        #expect(timestampText(time) == text)
-        #expect(parseTimestamp(text) == time)
+        expect(timestampText(time), equals: text)
+        expect(parseTimestamp(text), equals: time)
     }
 
     @Test("may have an offset and any precision") func forms() {
-        #expect(parseTimestamp("1970-01-01 05:30:01.2+05:30") == 1200)
-        #expect(parseTimestamp("1970-01-01T00:00:00,123999-01:00") == 3_600_123)
+        expect(parseTimestamp("1970-01-01 05:30:01.2+05:30"), equals: 1200)
+        expect(parseTimestamp("1970-01-01T00:00:00,123999-01:00"), equals: 3_600_123)
     }
 
     @Test(
         "are refused when ambiguous or impossible",
         arguments: ["", "2026-03-01T09:30:00", "2026-02-29T00:00:00Z", "2026-03-01T09:30:00Zx"])
-    func refused(text: String) { #expect(parseTimestamp(text) == nil) }
+    func refused(text: String) { expectNil(parseTimestamp(text)) }
 }

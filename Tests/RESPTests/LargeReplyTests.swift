@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import RESP
 import Testing
@@ -9,6 +10,6 @@ import Testing
         var writer = ReplyWriter()
         writer.raw(taking: &bytes)
         let after = unsafe writer.takeReply().withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
-        #expect(after == before)
+        expect(after, equals: before)
     }
 }

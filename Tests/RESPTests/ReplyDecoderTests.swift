@@ -1,3 +1,4 @@
+import Expectations
 import RESP
 import Testing
 
@@ -29,8 +30,8 @@ struct ReplyDecoderTests {
     func whole(text: String, reply: Reply) throws {
         let bytes = [UInt8](text.utf8)
         var position = 0
-        #expect(try ReplyDecoder.decode((bytes + bytes).span, at: &position) == reply)
-        #expect(position == bytes.count)
+        try expect(ReplyDecoder.decode((bytes + bytes).span, at: &position), equals: reply)
+        expect(position, equals: bytes.count)
     }
 
     @Test("at no prefix", arguments: replies)
@@ -39,8 +40,8 @@ struct ReplyDecoderTests {
         for count in 0..<bytes.count {
             var position = 0
             let part = Array(bytes[..<count])
-            #expect(try ReplyDecoder.decode(part.span, at: &position) == nil)
-            #expect(position == 0)
+            try expectNil(ReplyDecoder.decode(part.span, at: &position))
+            expect(position, equals: 0)
         }
     }
 

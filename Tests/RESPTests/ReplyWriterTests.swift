@@ -1,3 +1,4 @@
+import Expectations
 import RESP
 import Testing
 
@@ -20,17 +21,20 @@ import Testing
             $0.set(0)
             $0.verbatim("hi")
         }
-        #expect(written(.two, write) == "$-1\r\n*-1\r\n*2\r\n$3\r\n1.5\r\n:1\r\n*0\r\n$2\r\nhi\r\n")
-        #expect(written(.three, write) == "_\r\n_\r\n%1\r\n,1.5\r\n#t\r\n~0\r\n=6\r\ntxt:hi\r\n")
+        expect(
+            written(.two, write),
+            equals: "$-1\r\n*-1\r\n*2\r\n$3\r\n1.5\r\n:1\r\n*0\r\n$2\r\nhi\r\n")
+        expect(
+            written(.three, write), equals: "_\r\n_\r\n%1\r\n,1.5\r\n#t\r\n~0\r\n=6\r\ntxt:hi\r\n")
     }
 
     @Test("integers are exact", arguments: [0, 7, 10, -1, .max, .min] as [Int64])
     func integers(value: Int64) {
-        #expect(written(.two) { $0.integer(value) } == ":\(value)\r\n")
+        expect(written(.two) { $0.integer(value) }, equals: ":\(value)\r\n")
     }
 
     @Test("an error stays on one line") func errors() {
-        #expect(written(.two) { $0.error("ERR a\r\nb") } == "-ERR a  b\r\n")
+        expect(written(.two) { $0.error("ERR a\r\nb") }, equals: "-ERR a  b\r\n")
     }
 
     @Test("nothing is written while discarding") func discarding() {
@@ -38,7 +42,7 @@ import Testing
         writer.ok()
         writer.bulk("x")
         writer.error("ERR x")
-        #expect(writer.bytes.isEmpty)
+        expect(writer.bytes.isEmpty)
     }
 
     @Test("a reply is written whatever the one before it was") func beginning() {
@@ -47,10 +51,10 @@ import Testing
         writer.begin(version: .two)
         writer.null()
         writer.error("ERR x")
-        #expect(String(decoding: writer.bytes, as: UTF8.self) == "$-1\r\n-ERR x\r\n")
-        #expect(writer.errorCount == 1)
+        expect(String(decoding: writer.bytes, as: UTF8.self), equals: "$-1\r\n-ERR x\r\n")
+        expect(writer.errorCount, equals: 1)
         writer.begin(version: .two, countsErrors: false)
         writer.error("ERR x")
-        #expect(writer.errorCount == 1)
+        expect(writer.errorCount, equals: 1)
     }
 }

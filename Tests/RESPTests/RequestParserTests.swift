@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -22,8 +23,8 @@ import Testing
 
     @Test("finds the arguments and leaves what follows") func complete() throws {
         let (progress, words) = try parse(set + "*1\r\n")
-        #expect(progress == .complete(byteCount: set.utf8.count))
-        #expect(words == ["SET", "k", "hello"])
+        expect(progress, equals: .complete(byteCount: set.utf8.count))
+        expect(words, equals: ["SET", "k", "hello"])
     }
 
     @Test("the quick way for usual requests finds what the general one does, or nothing")
@@ -56,20 +57,20 @@ import Testing
             var partial = PartialRequest()
             let progress = try parser.parseAny(bytes.span, resuming: &partial, into: &frame)
             let count = frame.count
-            #expect(
+            expect(
                 progress == .complete(byteCount: found.byteCount) && count == found.argumentCount)
             for index in 0..<count {
                 let (quick, general) = (arguments[3 + index], frame.arguments[index])
-                #expect(quick == general)
+                expect(quick, equals: general)
             }
         }
-        #expect(takenCount > 3000)
+        expect(takenCount, above: 3000)
     }
 
     @Test("waits at every prefix") func prefixes() throws {
         for end in 0..<set.utf8.count {
             let (progress, _) = try parse(String(decoding: set.utf8.prefix(end), as: UTF8.self))
-            #expect(progress == .incomplete)
+            expect(progress, equals: .incomplete)
         }
     }
 
@@ -77,7 +78,7 @@ import Testing
         throws
     {
         let text = "*\(count)\r\n" + (0..<count).map { "$2\r\n\($0 + 10)\r\n" }.joined()
-        #expect(try parse(text).1 == (0..<count).map { "\($0 + 10)" })
+        try expect(parse(text).1, equals: (0..<count).map { "\($0 + 10)" })
     }
 
     @Test(
@@ -120,14 +121,14 @@ import Testing
         "an unauthenticated client may send as much as Redis allows",
         arguments: ["*10\r\n", "*1\r\n$16384\r\n"])
     func unauthenticatedMost(text: String) throws {
-        #expect(try parse(text, isAuthenticated: false).0 == .incomplete)
+        try expect(parse(text, isAuthenticated: false).0, equals: .incomplete)
     }
 
     @Test(
         "what may yet become a request waits",
         arguments: ["*2147483647\r\n", "*1\r\nx", "*1\r\n$5\r", "*1\0\r\n", "a\0b\n"])
     func waits(text: String) throws {
-        #expect(try parse(text).0 == .incomplete)
+        try expect(parse(text).0, equals: .incomplete)
     }
 
     @Test("a request that comes in pieces is read once, not anew with each piece")
@@ -138,25 +139,27 @@ import Testing
         var frame = RequestFrame()
         let parser = RequestParser()
         for number in 1...300 {
-            #expect(try parser.parse(bytes.span, resuming: &partial, into: &frame) == .incomplete)
+            try expect(
+                parser.parse(bytes.span, resuming: &partial, into: &frame), equals: .incomplete)
             // What was read before would be refused if it were read again.
             let original = bytes
             for place in 1..<bytes.count { bytes[place] = UInt8(ascii: "x") }
-            #expect(try parser.parse(bytes.span, resuming: &partial, into: &frame) == .incomplete)
+            try expect(
+                parser.parse(bytes.span, resuming: &partial, into: &frame), equals: .incomplete)
             bytes = original + [UInt8](argument.utf8)
-            #expect(frame.count < number + 1)
+            expect(frame.count, below: number + 1)
         }
         let progress = try parser.parse(bytes.span, resuming: &partial, into: &frame)
-        #expect(progress == .complete(byteCount: bytes.count))
-        #expect(frame.count == 300)
-        #expect(partial == PartialRequest())
+        expect(progress, equals: .complete(byteCount: bytes.count))
+        expect(frame.count, equals: 300)
+        expect(partial, equals: PartialRequest())
     }
 
     @Test(
         "empty arrays and blank lines ask for nothing",
         arguments: ["*0\r\n", "*-1\r\n", "*-9223372036854775808\r\n", "\r\n", " \n"])
     func nothing(text: String) throws {
-        #expect(try parse(text).0 == .empty(byteCount: text.utf8.count))
+        try expect(parse(text).0, equals: .empty(byteCount: text.utf8.count))
     }
 
     @Test(
@@ -171,7 +174,7 @@ import Testing
         limits.bulkByteCount = .max
         let (progress, _) = try parse(
             "*2\r\n$3\r\nGET\r\n$\(Int.max)\r\nk", limits: limits)
-        #expect(progress == .incomplete)
+        expect(progress, equals: .incomplete)
     }
 
     @Test("a line longer than the limit is refused") func longLine() {
@@ -189,8 +192,9 @@ import Testing
         ])
     func inline(line: String, request: String) throws {
         let bytes = [UInt8](line.utf8)
-        #expect(
-            String(decoding: try InlineCommand.request(from: bytes.span), as: UTF8.self) == request)
+        expect(
+            String(decoding: try InlineCommand.request(from: bytes.span), as: UTF8.self),
+            equals: request)
     }
 
     @Test(

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Primitives
 import RESP
@@ -19,13 +20,13 @@ import Testing
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
             try answered.write(to: file, atomically: true, encoding: .utf8)
         } else {
-            #expect(answered == script, "\(name)")
+            expect(answered, equals: script, "\(name)")
         }
     }
 
     @Test("are all run") func allAreRun() throws {
         let found = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
-        #expect(found.sorted() == Self.names.map { "\($0).txt" }.sorted())
+        expect(found.sorted(), equals: Self.names.map { "\($0).txt" }.sorted())
     }
 
     private static func answered(_ script: String) -> String {

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Runtime
 import Testing
@@ -25,7 +26,7 @@ import Testing
     func limit(megabytes: Int, loopCount: Int, nodeCount: Int, expected: Int) {
         let available = AvailableMemory(byteCount: megabytes << 20, isOfCgroup: false)
         let limit = available.dataLimit(NodeLimits(), loopCount: loopCount, nodeCount: nodeCount)
-        #expect(limit == expected << 20)
+        expect(limit, equals: expected << 20)
     }
 
     @Test("goes by the least limit of the cgroup and its ancestors") func ancestors() {
@@ -35,9 +36,9 @@ import Testing
                 "a/memory.max": "3000", "a/b/memory.max": "2000", "a/b/c:d/memory.max": "max",
                 "other/memory.max": "10",
             ])
-        #expect(found == AvailableMemory(byteCount: 2000, isOfCgroup: true))
-        #expect(find(cgroups: "0::/a/c:d\n", ["a/c:d/memory.max": "700"]).byteCount == 700)
-        #expect(find(cgroups: "0::/\n", ["memory.max": "500"]).byteCount == 500)
+        expect(found, equals: AvailableMemory(byteCount: 2000, isOfCgroup: true))
+        expect(find(cgroups: "0::/a/c:d\n", ["a/c:d/memory.max": "700"]).byteCount, equals: 700)
+        expect(find(cgroups: "0::/\n", ["memory.max": "500"]).byteCount, equals: 500)
     }
 
     @Test("goes by version 1 in a container, which sees only its own cgroup") func versionOne() {
@@ -48,13 +49,14 @@ import Testing
         let found = find(
             cgroups: "5:cpu:/docker/x\n4:memory:/docker/x\n0::/\n", mounts: mounts,
             ["memory/memory.limit_in_bytes": "4000", "cpu/memory.limit_in_bytes": "10"])
-        #expect(found == AvailableMemory(byteCount: 4000, isOfCgroup: true))
+        expect(found, equals: AvailableMemory(byteCount: 4000, isOfCgroup: true))
     }
 
     @Test("includes memory.high, at which the kernel throttles") func throttlingLimit() {
         let limits = ["a/memory.high": "900", "a/b/memory.high": "max", "a/b/memory.max": "2000"]
-        #expect(find(cgroups: "0::/a/b\n", limits).byteCount == 900)
-        #expect(find(cgroups: "0::/\n", ["memory.high": "9", "memory.max": "5"]).byteCount == 5)
+        expect(find(cgroups: "0::/a/b\n", limits).byteCount, equals: 900)
+        expect(
+            find(cgroups: "0::/\n", ["memory.high": "9", "memory.max": "5"]).byteCount, equals: 5)
     }
 
     @Test("includes the limit of a version 1 parent that isn't mounted") func hiddenParent() {
@@ -65,19 +67,19 @@ import Testing
                 "memory/memory.limit_in_bytes": "9223372036854771712",
                 "memory/memory.stat": "cache 12\nhierarchical_memory_limit 6000\ntotal_rss 7",
             ])
-        #expect(found == AvailableMemory(byteCount: 6000, isOfCgroup: true))
+        expect(found, equals: AvailableMemory(byteCount: 6000, isOfCgroup: true))
     }
 
     @Test(
         "goes by the machine where no cgroup allows less",
         arguments: ["max", "9223372036854771712", "18446744073709551615", "", "-1"])
     func unlimited(text: String) {
-        #expect(find(cgroups: "0::/a\n", ["a/memory.max": text]) == Self.machine)
+        expect(find(cgroups: "0::/a\n", ["a/memory.max": text]), equals: Self.machine)
     }
 
     @Test("goes by the machine where the process's cgroup can't be seen") func unseen() {
-        #expect(find(cgroups: "0::/../a\n", ["memory.max": "10"]) == Self.machine)
-        #expect(find(cgroups: "0::/\n", mounts: "- -\n", ["memory.max": "10"]) == Self.machine)
-        #expect(AvailableMemory(machineByteCount: 8 << 30) { _ in nil } == Self.machine)
+        expect(find(cgroups: "0::/../a\n", ["memory.max": "10"]), equals: Self.machine)
+        expect(find(cgroups: "0::/\n", mounts: "- -\n", ["memory.max": "10"]), equals: Self.machine)
+        expect(AvailableMemory(machineByteCount: 8 << 30) { _ in nil }, equals: Self.machine)
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Testing
 
@@ -11,13 +12,13 @@ import Testing
         let path = folder.path + "/data"
         do {
             let first = try DataFolder(path: path, journalCount: 2)
-            #expect(first.journalCount == 2)
-            #expect(first.identity == nil)
-            #expect(try FileSystem.exists(first.journalPath(1)))
+            expect(first.journalCount, equals: 2)
+            expectNil(first.identity)
+            expect(try FileSystem.exists(first.journalPath(1)))
         }
         let again = try open(path, journalCount: 5)
-        #expect(again.journalCount == 2)
-        #expect(try !FileSystem.exists(again.journalPath(2)))
+        expect(again.journalCount, equals: 2)
+        expect(try !FileSystem.exists(again.journalPath(2)))
     }
 
     @Test("a folder in use is refused with the other process's id")
@@ -26,8 +27,8 @@ import Testing
         let first = try DataFolder(path: folder.path, journalCount: 1)
         let expected = StartError.folderInUse(path: folder.path, process: getpid())
         #expect(throws: expected) { try DataFolder(path: folder.path, journalCount: 1) }
-        #expect(first.journalCount == 1)
-        #expect("\(expected)".contains("is in use by process \(getpid())"))
+        expect(first.journalCount, equals: 1)
+        expect("\(expected)".contains("is in use by process \(getpid())"))
     }
 
     @Test("an identity without its journal is refused")
@@ -38,10 +39,10 @@ import Testing
             let first = try DataFolder(path: path, journalCount: 1)
             try FileSystem.replace(first.identityPath, with: [1])
         }
-        #expect(try open(path).identity == [1])
-        #expect(unsafe rmdir(path + "/journal-0") == 0)
+        try expect(open(path).identity, equals: [1])
+        unsafe expect(rmdir(path + "/journal-0"), equals: 0)
         let error = #expect(throws: StartError.self) { try open(path) }
-        #expect("\(try #require(error))".contains("journal-0 is missing"))
+        expect("\(try require(error))".contains("journal-0 is missing"))
     }
 
     @Test("a folder that can't be made is refused")
@@ -49,7 +50,7 @@ import Testing
         let error = #expect(throws: StartError.self) {
             try DataFolder(path: "/proc/martlet", journalCount: 1)
         }
-        #expect("\(try #require(error))".contains("can't be used: make folder /proc/martlet"))
+        expect("\(try require(error))".contains("can't be used: make folder /proc/martlet"))
     }
 
     @Test(
@@ -64,7 +65,7 @@ import Testing
         let error = #expect(throws: StartError.self) {
             try DataFolder(path: folder.path, journalCount: 1)
         }
-        #expect("\(try #require(error))".contains(complaint))
+        expect("\(try require(error))".contains(complaint))
     }
 
     @Test("journals without an identity are refused")
@@ -75,7 +76,7 @@ import Testing
             try FileSystem.replace(data.journalPath(0) + "/segment-x", with: [1])
         }
         let error = #expect(throws: StartError.self) { try open(folder.path) }
-        #expect("\(try #require(error))".contains("identity is missing"))
+        expect("\(try require(error))".contains("identity is missing"))
     }
 
     /// Opens a folder that was closed: while another test starts a process, that has its lock too, for a moment.

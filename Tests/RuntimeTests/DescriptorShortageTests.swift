@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Journal
 import Primitives
@@ -17,14 +18,15 @@ import Testing
             shortage.tick(now: at(time))
             shortage.note(error, now: at(time))
         }
-        #expect(shortage.isPresent)
+        expect(shortage.isPresent)
         shortage.tick(now: at(2999))
-        #expect(lines.withLock { $0.count } == 1)
+        expect(lines.withLock { $0.count }, equals: 1)
         shortage.tick(now: at(3000))
         shortage.tick(now: at(9000))
-        #expect(!shortage.isPresent)
-        #expect(
-            lines.withLock { $0 } == [
+        expect(!shortage.isPresent)
+        expect(
+            lines.withLock { $0 },
+            equals: [
                 "out of file descriptors: open a: too many open files; retrying",
                 "file descriptors are available again",
             ])

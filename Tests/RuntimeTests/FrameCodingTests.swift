@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -31,7 +32,7 @@ import Testing
             try decoder.receive(bytes.span.extracting(offset..<end), into: &received)
             offset = end
         }
-        #expect(received == Self.frames)
+        expect(received, equals: Self.frames)
     }
 
     @Test("frames cut at random come out as they went in", arguments: 0..<20)
@@ -46,7 +47,7 @@ import Testing
             try decoder.receive(bytes.span.extracting(offset..<end), into: &received)
             offset = end
         }
-        #expect(received == Self.frames)
+        expect(received, equals: Self.frames)
     }
 
     @Test("a byte changed anywhere in a frame is noticed")
@@ -59,7 +60,7 @@ import Testing
             var decoder = FrameDecoder()
             var received: [PeerFrame] = []
             try? decoder.receive(damaged.span, into: &received)
-            #expect(received.isEmpty)
+            expect(received.isEmpty)
         }
     }
 
@@ -85,14 +86,14 @@ import Testing
         var decoder = FrameDecoder()
         var received: [PeerFrame] = []
         try decoder.receive(bytes.span, into: &received)
-        #expect(received == [PeerFrame(type: .home, body: [4])])
-        #expect(decoder.unknownCount == 1)
+        expect(received, equals: [PeerFrame(type: .home, body: [4])])
+        expect(decoder.unknownCount, equals: 1)
     }
 
     @Test("a frame's form is fixed")
     func golden() {
         var bytes: [UInt8] = []
         FrameCoding.append(PeerFrame(type: .home, body: [0x31, 0x32]), to: &bytes)
-        #expect(bytes == [3, 0, 0, 0, 0xBB, 0xD0, 0x7E, 0x08, 3, 0x31, 0x32])
+        expect(bytes, equals: [3, 0, 0, 0, 0xBB, 0xD0, 0x7E, 0x08, 3, 0x31, 0x32])
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Journal
 import Primitives
@@ -14,12 +15,12 @@ import Testing
         try FileSystem.makeFolder(path)
         let folder = JournalFolder(path: path)
         for number: UInt8 in 1...3 {
-            #expect(folder.perform(.writeHead([number, number])) == .done)
-            #expect(try folder.read(.head) == [number, number])
+            expect(folder.perform(.writeHead([number, number])), equals: .done)
+            try expect(folder.read(.head), equals: [number, number])
         }
         // The second file is the one before: what exchanges the two makes none.
-        #expect(try FileSystem.read(path + ".head.tmp") == [2, 2])
-        #expect(try FileSystem.names(in: temporary.path).count == 3)
+        try expect(FileSystem.read(path + ".head.tmp"), equals: [2, 2])
+        try expect(FileSystem.names(in: temporary.path).count, equals: 3)
     }
 
     @Test("a segment that can't be made fails what it was made for, and leaves nothing")
@@ -28,15 +29,16 @@ import Testing
         let folder = JournalFolder(path: temporary.path)
         let outcomes = Mutex<[DiskOutcome]>([])
         folder.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
-        #expect(folder.perform(.createSegment(1, byteCount: 4096)) == .done)
+        expect(folder.perform(.createSegment(1, byteCount: 4096)), equals: .done)
         folder.finish()
         // A folder in the place of the file: no root may write to that.
         try FileSystem.makeFolder(temporary.path + "/segment.tmp")
-        #expect(folder.perform(.createSegment(2, byteCount: 4096)) == .done)
+        expect(folder.perform(.createSegment(2, byteCount: 4096)), equals: .done)
         folder.finish()
         let failure = DiskOutcome.failed(
             code: EISDIR, operation: "open \(temporary.path)/segment.tmp")
-        #expect(outcomes.withLock { $0 } == [.done, failure])
-        #expect(folder.perform(.sync(segment: 1)) == failure, "nothing is done after a failure")
+        expect(outcomes.withLock { $0 }, equals: [.done, failure])
+        expect(
+            folder.perform(.sync(segment: 1)), equals: failure, "nothing is done after a failure")
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Foundation
 import Glibc
 import Journal
@@ -24,15 +25,15 @@ import Testing
             .remove(.segment(2)), .remove(.segment(77)),
         ]
         for request in requests {
-            #expect(folder.perform(request) == .done)
+            expect(folder.perform(request), equals: .done)
             // What needs a segment is only asked for when the segment is there.
             folder.finish()
         }
-        #expect(try folder.files().sorted() == [.segment(3)])
+        try expect(folder.files().sorted(), equals: [.segment(3)])
         let segment = try folder.read(.segment(3))
-        #expect(segment.count == 5000)
-        #expect(segment[99..<104] == [0, 1, 7, 3, 0])
-        #expect(try FileSystem.names(in: temporary.path).count == 1)
+        expect(segment.count, equals: 5000)
+        expect(segment[99..<104], equals: [0, 1, 7, 3, 0])
+        try expect(FileSystem.names(in: temporary.path).count, equals: 1)
     }
 
     @Test("a write to a segment of an earlier process leaves what is behind it") func evidence()
@@ -42,10 +43,10 @@ import Testing
         try File(temporary.path + "/" + JournalFile.segment(1).name, O_RDWR | O_CREAT)
             .write([UInt8](repeating: 7, count: 8192), at: 0)
         let folder = JournalFolder(path: temporary.path)
-        #expect(folder.perform(.createSegment(2, byteCount: 8192)) == .done)
+        expect(folder.perform(.createSegment(2, byteCount: 8192)), equals: .done)
         folder.finish()
-        #expect(folder.perform(.write(segment: 1, offset: 0, bytes: [1], sync: true)) == .done)
-        #expect(try folder.read(.segment(1))[..<3] == [1, 7, 7])
+        expect(folder.perform(.write(segment: 1, offset: 0, bytes: [1], sync: true)), equals: .done)
+        try expect(folder.read(.segment(1))[..<3], equals: [1, 7, 7])
     }
 
     @Test(
@@ -54,13 +55,13 @@ import Testing
     func zeros(zeros: SegmentZeros) throws {
         let temporary = try TemporaryFolder()
         let folder = JournalFolder(path: temporary.path, zeros: zeros)
-        #expect(folder.perform(.createSegment(1, byteCount: 1 << 20)) == .done)
+        expect(folder.perform(.createSegment(1, byteCount: 1 << 20)), equals: .done)
         folder.finish()
-        #expect(try folder.read(.segment(1)) == Array(repeating: 0, count: 1 << 20))
+        try expect(folder.read(.segment(1)), equals: Array(repeating: 0, count: 1 << 20))
         var status = stat()
         let failure = unsafe stat(temporary.path + "/" + JournalFile.segment(1).name, &status)
-        #expect(failure == 0)
-        #expect(status.st_size == 1 << 20 && status.st_blocks * 512 >= 1 << 20)
+        expect(failure, equals: 0)
+        expect(status.st_size == 1 << 20 && status.st_blocks * 512 >= 1 << 20)
     }
 
     @Test("what is removed gives its room back soon, though nobody waits for it") func removal()
@@ -69,13 +70,13 @@ import Testing
         let temporary = try TemporaryFolder()
         let folder = JournalFolder(path: temporary.path)
         for number in 1...5 as ClosedRange<UInt64> {
-            #expect(folder.perform(.createSegment(number, byteCount: 1 << 20)) == .done)
+            expect(folder.perform(.createSegment(number, byteCount: 1 << 20)), equals: .done)
             folder.finish()
         }
         for number in 1...5 as ClosedRange<UInt64> {
-            #expect(folder.perform(.remove(.segment(number))) == .done)
+            expect(folder.perform(.remove(.segment(number))), equals: .done)
         }
-        #expect(try folder.files().isEmpty)
+        expect(try folder.files().isEmpty)
         // A file without a name has its room as long as it is open.
         func openCount() throws -> Int {
             try FileSystem.names(in: "/proc/self/fd").count { name in
@@ -85,7 +86,7 @@ import Testing
             }
         }
         for _ in 0..<1000 where try openCount() > 0 { usleep(10_000) }
-        #expect(try openCount() == 0)
+        try expect(openCount(), equals: 0)
     }
 
     @Test("a write to a segment that isn't there fails for good")
@@ -94,16 +95,16 @@ import Testing
         let folder = JournalFolder(path: temporary.path)
         let outcome = folder.perform(.write(segment: 5, offset: 0, bytes: [1], sync: true))
         let path = temporary.path + "/" + JournalFile.segment(5).name
-        #expect(outcome == .failed(code: ENOENT, operation: "open \(path)"))
-        #expect(folder.perform(.createSegment(5, byteCount: 4096)) == outcome)
-        #expect(try folder.files() == [.suspect], "the next start must know")
+        expect(outcome, equals: .failed(code: ENOENT, operation: "open \(path)"))
+        expect(folder.perform(.createSegment(5, byteCount: 4096)), equals: outcome)
+        try expect(folder.files(), equals: [.suspect], "the next start must know")
     }
 
     @Test("files that are not the journal's are not listed")
     func foreign() throws {
         let temporary = try TemporaryFolder()
         try FileSystem.replace(temporary.path + "/notes.txt", with: [1])
-        #expect(try JournalFolder(path: temporary.path).files().isEmpty)
+        expect(try JournalFolder(path: temporary.path).files().isEmpty)
         let missing = JournalFolder(path: temporary.path + "/absent")
         #expect(throws: DiskFailure.self) { try missing.files() }
     }

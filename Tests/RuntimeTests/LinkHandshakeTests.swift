@@ -1,3 +1,4 @@
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -110,15 +111,15 @@ import Topology
                 Self.acceptor(Self.identity(node: 2, protocols: protocols))
             ).seals
         }
-        #expect(run(1...1).allSatisfy { $0 == nil })
+        expect(run(1...1).allSatisfy { $0 == nil })
         let seals = run(1...2)
         var (record, opened): ([UInt8], [UInt8]) = ([], [])
         let text = Array("text".utf8)
-        try #require(seals[0]).seal(text.span, into: &record)
+        try require(seals[0]).seal(text.span, into: &record)
         let sent = record
-        try #require(seals[1]).open(sent.span) { opened.append(copying: $0) }
-        #expect(opened == text)
-        let other = try #require(run(1...2, challenge: 0x55)[1])
+        try require(seals[1]).open(sent.span) { opened.append(copying: $0) }
+        expect(opened, equals: text)
+        let other = try require(run(1...2, challenge: 0x55)[1])
         #expect(throws: FrameFailure.forged) { try other.open(sent.span) { _ in } }
     }
 
@@ -131,9 +132,9 @@ import Topology
                 secrets: secrets, privateKey: [UInt8](repeating: role.rawValue, count: 32))
         }
         let taken = Self.run(end(.initiator, [other]), end(.acceptor, [Self.secret, other]))
-        #expect(try taken.initiator?.get().peer.node == NodeID(2))
+        try expect(taken.initiator?.get().peer.node, equals: NodeID(2))
         let refused = Self.run(end(.initiator, [Self.secret, other]), end(.acceptor, [other]))
-        #expect(refused.acceptor == .failure(.wrongSecret))
+        expect(refused.acceptor, equals: .failure(.wrongSecret))
     }
 
     @Test("both ends learn who the other is", arguments: [1, 2, 7, 1000])
@@ -141,17 +142,17 @@ import Topology
         let outcome = Self.run(
             Self.initiator(Self.identity(node: 1, protocols: 1...4, kind: .bulk)),
             Self.acceptor(Self.identity(node: 2, cluster: nil, protocols: 2...3)), chunk: chunk)
-        let seen = try #require(outcome.initiator).get()
-        #expect(seen.peer.node == NodeID(2))
-        #expect(seen.peer.cluster == nil)
-        #expect(seen.peer.kind == .bulk)
-        let accepted = try #require(outcome.acceptor).get()
-        #expect(accepted.peer.node == NodeID(1))
-        #expect(accepted.peer.cluster == ClusterID(77))
-        #expect(accepted.peer.starts.latest == ProcessStart(ordinal: 1, number: 1000))
-        #expect(accepted.peer.loop == 3)
-        #expect(accepted.peer.kind == .bulk)
-        #expect(accepted.protocolVersion == 3 && seen.protocolVersion == 3)
+        let seen = try require(outcome.initiator).get()
+        expect(seen.peer.node, equals: NodeID(2))
+        expectNil(seen.peer.cluster)
+        expect(seen.peer.kind, equals: .bulk)
+        let accepted = try require(outcome.acceptor).get()
+        expect(accepted.peer.node, equals: NodeID(1))
+        expect(accepted.peer.cluster, equals: ClusterID(77))
+        expect(accepted.peer.starts.latest, equals: ProcessStart(ordinal: 1, number: 1000))
+        expect(accepted.peer.loop, equals: 3)
+        expect(accepted.peer.kind, equals: .bulk)
+        expect(accepted.protocolVersion == 3 && seen.protocolVersion == 3)
     }
 
     @Test(
@@ -162,14 +163,15 @@ import Topology
         let before = Self.run(Self.initiator(identity), Self.acceptor())
         identity.passwordMark = Self.secret.mark(ofPassword: Array("a".utf8))
         let outcome = Self.run(Self.initiator(identity), Self.acceptor())
-        let accepted = try #require(outcome.acceptor).get()
-        #expect(accepted.peer.passwordMark == identity.passwordMark)
-        #expect(try #require(before.acceptor).get().peer.passwordMark == 0)
-        #expect(outcome.sentByInitiator.count == before.sentByInitiator.count + 8)
+        let accepted = try require(outcome.acceptor).get()
+        expect(accepted.peer.passwordMark, equals: identity.passwordMark)
+        try expect(require(before.acceptor).get().peer.passwordMark, equals: 0)
+        expect(outcome.sentByInitiator.count, equals: before.sentByInitiator.count + 8)
         let marks = [nil, "a", "b"].map { Self.secret.mark(ofPassword: $0.map { Array($0.utf8) }) }
-        #expect(
-            Self.secret.twin.mark(ofPassword: ByteOrderMark.bytes + Array("a".utf8)) == marks[1])
-        #expect(Set(marks + [ClusterSecret([1]).mark(ofPassword: Array("a".utf8))]).count == 4)
+        expect(
+            Self.secret.twin.mark(ofPassword: ByteOrderMark.bytes + Array("a".utf8)),
+            equals: marks[1])
+        expect(Set(marks + [ClusterSecret([1]).mark(ofPassword: Array("a".utf8))]).count, equals: 4)
     }
 
     @Test("what comes behind the handshake is kept for the frames")
@@ -179,20 +181,20 @@ import Topology
         var toAcceptor: [UInt8] = []
         initiator.start(into: &toAcceptor)
         var toInitiator: [UInt8] = []
-        #expect(try acceptor.receive(toAcceptor.span, into: &toInitiator) == nil)
+        try expectNil(acceptor.receive(toAcceptor.span, into: &toInitiator))
         toAcceptor = []
-        #expect(try initiator.receive(toInitiator.span, into: &toAcceptor) == nil)
+        try expectNil(initiator.receive(toInitiator.span, into: &toAcceptor))
         toAcceptor += [9, 8, 7]
-        #expect(try acceptor.receive(toAcceptor.span, into: &toInitiator) != nil)
-        #expect(acceptor.remainder == [9, 8, 7])
+        expect(try acceptor.receive(toAcceptor.span, into: &toInitiator) != nil)
+        expect(acceptor.remainder, equals: [9, 8, 7])
     }
 
     @Test("an end with another secret proves nothing, and is told")
     func wrongSecret() {
         let other = ClusterSecret(Array("another".utf8))
         let outcome = Self.run(Self.initiator(secret: other), Self.acceptor())
-        #expect(outcome.acceptor == .failure(.wrongSecret))
-        #expect(outcome.initiator == .failure(.refused(7)))
+        expect(outcome.acceptor, equals: .failure(.wrongSecret))
+        expect(outcome.initiator, equals: .failure(.refused(7)))
     }
 
     @Test("a byte-order mark before the secret of one end makes no difference")
@@ -200,15 +202,15 @@ import Topology
         let marked = ClusterSecret([0xEF, 0xBB, 0xBF] + Array("a secret".utf8))
         for (first, second) in [(marked, Self.secret), (Self.secret, marked), (marked, marked)] {
             let outcome = Self.run(Self.initiator(secret: first), Self.acceptor(secret: second))
-            #expect(try outcome.initiator?.get().peer.node == NodeID(2))
-            #expect(try outcome.acceptor?.get().peer.node == NodeID(1))
+            try expect(outcome.initiator?.get().peer.node, equals: NodeID(2))
+            try expect(outcome.acceptor?.get().peer.node, equals: NodeID(1))
         }
     }
 
     @Test("an initiator that the node doesn't let in learns why, and gets no proof")
     func unwelcome() {
         let outcome = Self.run(Self.initiator(), Self.acceptor(), refusal: .oldCopy)
-        #expect(outcome.initiator == .failure(.turnedAway(.oldCopy)))
+        expect(outcome.initiator, equals: .failure(.turnedAway(.oldCopy)))
     }
 
     @Test("what a stranger gives as a reason counts for nothing")
@@ -244,7 +246,7 @@ import Topology
     @Test("a recorded handshake is refused when it is played again")
     func replay() throws {
         let recorded = Self.run(Self.initiator(), Self.acceptor())
-        #expect(recorded.acceptor.map { (try? $0.get()) != nil } == true)
+        expect(recorded.acceptor.map { (try? $0.get()) != nil }, equals: true)
         var victim = Self.acceptor(challenge: 0x23)
         var output: [UInt8] = []
         #expect(throws: HandshakeFailure.wrongSecret) {
@@ -269,8 +271,8 @@ import Topology
             if case .failure(let failure)? = result { failure.code } else { 0 as UInt8 }
         }
         // The end that notices gives the code; the other one hears of it.
-        #expect(failures.contains(code))
-        #expect(failures.allSatisfy { $0 == code || $0 == 8 })
+        expect(failures.contains(code))
+        expect(failures.allSatisfy { $0 == code || $0 == 8 })
     }
 
     @Test("nothing is agreed on before the last byte has come")
@@ -280,7 +282,7 @@ import Topology
             var acceptor = Self.acceptor()
             var output: [UInt8] = []
             let part = Array(whole.sentByInitiator.prefix(byteCount))
-            #expect(try acceptor.receive(part.span, into: &output) == nil)
+            try expectNil(acceptor.receive(part.span, into: &output))
         }
     }
 
@@ -297,7 +299,7 @@ import Topology
             var acceptor = Self.acceptor()
             var output: [UInt8] = []
             let agreement = try? acceptor.receive(bytes.span, into: &output)
-            #expect(agreement == nil)
+            expectNil(agreement)
         }
         var acceptor = Self.acceptor()
         var output: [UInt8] = []
@@ -321,7 +323,7 @@ import Topology
             + [77, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]
             + [1, 0, 0, 0, 0, 0, 0, 0, 0xE8, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 0, 1]
             + challenge
-        #expect(output == expected)
+        expect(output, equals: expected)
     }
 
     @Test(
@@ -340,6 +342,6 @@ import Topology
         let failure: HandshakeFailure = isProxy ? .proxy(.wrongSecret) : .wrongSecret
         let expected: Result<LinkIdentity, HandshakeFailure> =
             isProxy == provesProxySecret ? .success(identity) : .failure(failure)
-        #expect(outcome.acceptor?.map(\.peer) == expected)
+        expect(outcome.acceptor?.map(\.peer), equals: expected)
     }
 }

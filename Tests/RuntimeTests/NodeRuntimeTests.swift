@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Journal
 import Node
 import Primitives
@@ -18,18 +19,18 @@ import Topology
             let node = try NodeRuntime.start(configuration)
             firstID = node.nodeID
             for key in ["a", "b", "c", "d"] {
-                #expect(try TestNode.ask(node, "SET \(key) value-\(key)") == "+OK\r\n")
+                try expect(TestNode.ask(node, "SET \(key) value-\(key)"), equals: "+OK\r\n")
             }
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
         let node = try NodeRuntime.start(configuration)
-        #expect(node.nodeID == firstID)
+        expect(node.nodeID, equals: firstID)
         for key in ["a", "b", "c", "d"] {
-            #expect(try TestNode.ask(node, "GET \(key)") == "$7\r\nvalue-\(key)\r\n")
+            try expect(TestNode.ask(node, "GET \(key)"), equals: "$7\r\nvalue-\(key)\r\n")
         }
         node.requestStop()
-        #expect(node.run() == .requested)
+        expect(node.run(), equals: .requested)
     }
 
     @Test("the default limit of memory leaves room for the loops that the folder has")
@@ -40,9 +41,9 @@ import Topology
         for loopCount in [2, 1] {
             configuration.settings.loopCount = loopCount
             let node = try NodeRuntime.start(configuration)
-            #expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(320 << 20)"))
+            expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(320 << 20)"))
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
     }
 
@@ -59,13 +60,13 @@ import Topology
         let configuration = TestNode.configuration(folder: path)
         for _ in 0..<2 {
             let node = try NodeRuntime.start(configuration)
-            #expect(try TestNode.ask(node, "SET a 1") == "+OK\r\n")
+            try expect(TestNode.ask(node, "SET a 1"), equals: "+OK\r\n")
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
         let journal = path + "/journal-0"
         let segments = try FileSystem.names(in: journal).filter { $0.hasPrefix("segment-") }
-        let newest = try #require(try segments.last { try hasBegun("\(journal)/\($0)") })
+        let newest = try require(try segments.last { try hasBegun("\(journal)/\($0)") })
         switch loss {
         case .newestSegment: try FileSystem.remove("\(journal)/\(newest)")
         case .allSegments:
@@ -77,20 +78,20 @@ import Topology
                 from: JournalFolder(path: journal), settings: JournalSettings(),
                 mustHaveHead: true, bootID: 1, seed: 1,
                 now: Moment(boot: .zero, wallMilliseconds: 0))
-            #expect(found.mayHaveLostGroups)
-            #expect(found.groups.allSatisfy { $0.quarantine != nil })
+            expect(found.mayHaveLostGroups)
+            expect(found.groups.allSatisfy { $0.quarantine != nil })
             let node = try NodeRuntime.start(configuration)
             // It never serves again, so there is nothing to wait for.
-            #expect(
-                try TestNode.ask(node, "GET a", patienceMilliseconds: 1500) != "$-1\r\n")
+            try expect(
+                TestNode.ask(node, "GET a", patienceMilliseconds: 1500), differsFrom: "$-1\r\n")
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
     }
 
     /// Whether a segment holds a header of its own; a recycled one still has another's.
     private func hasBegun(_ path: String) throws -> Bool {
-        let number = try #require(UInt8(path.dropLast(4).suffix(2), radix: 16))
+        let number = try require(UInt8(path.dropLast(4).suffix(2), radix: 16))
         return try FileSystem.read(path)[24] == number
     }
 
@@ -101,15 +102,15 @@ import Topology
         configuration.settings.durability = .periodic
         do {
             let node = try NodeRuntime.start(configuration)
-            #expect(try TestNode.ask(node, "SET a 1") == "+OK\r\n")
-            #expect(try TestNode.ask(node, "INCR a") == ":2\r\n")
+            try expect(TestNode.ask(node, "SET a 1"), equals: "+OK\r\n")
+            try expect(TestNode.ask(node, "INCR a"), equals: ":2\r\n")
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
         let node = try NodeRuntime.start(configuration)
-        #expect(try TestNode.ask(node, "GET a") == "$1\r\n2\r\n")
+        try expect(TestNode.ask(node, "GET a"), equals: "$1\r\n2\r\n")
         node.requestStop()
-        #expect(node.run() == .requested)
+        expect(node.run(), equals: .requested)
     }
 
     @Test("a second node on a folder, and a second one on a port, are refused")
@@ -120,7 +121,7 @@ import Topology
         let sameFolder = #expect(throws: StartError.self) {
             try NodeRuntime.start(configuration)
         }
-        #expect("\(try #require(sameFolder))".contains("is in use by process"))
+        expect("\(try require(sameFolder))".contains("is in use by process"))
         var other = TestNode.configuration(folder: folder.path + "/two")
         other.settings.clusterListen = node.listeners.cluster
         #expect(throws: StartError.portTaken(listener: "cluster", node.listeners.cluster)) {
@@ -129,9 +130,9 @@ import Topology
         other = TestNode.configuration(folder: folder.path + "/two")
         other.settings.clusterListen = Address(host: "192.0.2.1", port: 7000)
         let notOurs = #expect(throws: StartError.self) { try NodeRuntime.start(other) }
-        #expect("\(try #require(notOurs))".contains("192.0.2.1:7000: address not available"))
+        expect("\(try require(notOurs))".contains("192.0.2.1:7000: address not available"))
         node.requestStop()
-        #expect(node.run() == .requested)
+        expect(node.run(), equals: .requested)
     }
 
     @Test("a folder of another cluster is refused")
@@ -140,13 +141,13 @@ import Topology
         var configuration = TestNode.configuration(folder: folder.path)
         do {
             let node = try NodeRuntime.start(configuration)
-            #expect(try TestNode.ask(node, "SET a 1") == "+OK\r\n")
+            try expect(TestNode.ask(node, "SET a 1"), equals: "+OK\r\n")
             node.requestStop()
-            #expect(node.run() == .requested)
+            expect(node.run(), equals: .requested)
         }
         configuration.settings.cluster.name = "another"
         let error = #expect(throws: StartError.self) { try NodeRuntime.start(configuration) }
-        guard case .identity = try #require(error) else {
+        guard case .identity = try require(error) else {
             Issue.record("refused for another reason: \(String(describing: error))")
             return
         }
@@ -163,7 +164,7 @@ import Topology
         }
         try FileSystem.replace(folder.path + "/identity", with: [1, 2, 3])
         let error = #expect(throws: StartError.self) { try NodeRuntime.start(configuration) }
-        guard case .corrupt = try #require(error) else {
+        guard case .corrupt = try require(error) else {
             Issue.record("refused for another reason: \(String(describing: error))")
             return
         }
@@ -176,21 +177,21 @@ import Topology
             of: 3, folder: folder.path, loopCount: loopCount)
         var nodes = try configurations.map { try NodeRuntime.start($0) }
         for number in 0..<20 {
-            #expect(try TestNode.askAny(nodes, "SET key-\(number) \(number)") == "+OK\r\n")
+            try expect(TestNode.askAny(nodes, "SET key-\(number) \(number)"), equals: "+OK\r\n")
         }
         let gone = nodes.removeFirst()
         gone.requestStop()
-        #expect(gone.run() == .requested)
+        expect(gone.run(), equals: .requested)
         for number in 0..<20 {
             let text = "\(number)"
-            #expect(
-                try TestNode.askAny(nodes, "GET key-\(number)")
-                    == "$\(text.utf8.count)\r\n\(text)\r\n")
+            try expect(
+                TestNode.askAny(nodes, "GET key-\(number)"),
+                equals: "$\(text.utf8.count)\r\n\(text)\r\n")
         }
         for node in nodes { node.requestStop() }
         for node in nodes {
             let reason = node.run()
-            #expect(reason == .requested || reason == .stopTimedOut)
+            expect(reason == .requested || reason == .stopTimedOut)
         }
     }
 
@@ -202,8 +203,8 @@ import Topology
         let nodes = try configurations.map { try NodeRuntime.start($0) }
         // All three must promise, so that a cluster with the stranger in its list never begins.
         let reply = try TestNode.ask(nodes[0], "SET a 1", patienceMilliseconds: 1500)
-        #expect(reply != "+OK\r\n")
+        expect(reply, differsFrom: "+OK\r\n")
         for node in nodes { node.requestStop() }
-        for node in nodes { #expect(node.run() == .requested) }
+        for node in nodes { expect(node.run(), equals: .requested) }
     }
 }

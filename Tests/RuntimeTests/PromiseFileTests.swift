@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Primitives
 import Testing
 
@@ -14,16 +15,16 @@ import Testing
             let promise = PromiseFile(directory: folder.path).renew(milliseconds: timeout) {
                 warnings.append($0)
             }
-            #expect(promise == timeout)
+            expect(promise, equals: timeout)
         }
-        #expect(warnings.count == 1 && warnings[0].contains("lowered from 500 ms"))
-        #expect(SystemClock.sinceBoot().milliseconds(since: start) >= 200)
+        expect(warnings.count == 1 && warnings[0].contains("lowered from 500 ms"))
+        expect(SystemClock.sinceBoot().milliseconds(since: start), atLeast: 200)
     }
 
     @Test("a promise that can't be recorded isn't made") func unwritable() throws {
         let folder = try TemporaryFolder()
-        #expect(
-            PromiseFile(directory: folder.path + "/missing").renew(milliseconds: 3000) { _ in }
-                == 50)
+        expect(
+            PromiseFile(directory: folder.path + "/missing").renew(milliseconds: 3000) { _ in },
+            equals: 50)
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Primitives
 import Testing
 
@@ -22,8 +23,8 @@ import Testing
         let plain = (0..<byteCount).map { UInt8(truncatingIfNeeded: $0) }
         for _ in 0..<3 {
             let packet = sender.seal(plain, context: [5])
-            #expect(packet.count == byteCount + 40)
-            #expect(receiver.open(packet, context: [5]) == plain)
+            expect(packet.count, equals: byteCount + 40)
+            expect(receiver.open(packet, context: [5]), equals: plain)
         }
     }
 
@@ -33,9 +34,9 @@ import Testing
         var stranger = Self.sealer(salt: 2, secret: ClusterSecret(Array("another".utf8)))
         var receiver = Self.sealer(salt: 2)
         let packet = sender.seal([1, 2, 3], context: [5])
-        #expect(stranger.open(packet, context: [5]) == nil)
-        #expect(receiver.open(packet, context: [6]) == nil)
-        #expect(receiver.open(packet, context: []) == nil)
+        expectNil(stranger.open(packet, context: [5]))
+        expectNil(receiver.open(packet, context: [6]))
+        expectNil(receiver.open(packet, context: []))
     }
 
     @Test("a node seals with its first secret, and opens with all")
@@ -43,8 +44,8 @@ import Testing
         let other = ClusterSecret(Array("another".utf8))
         var both = GossipSealer(secrets: [other, Self.secret])
         var old = Self.sealer(salt: 1)
-        #expect(both.open(old.seal([1], context: []), context: []) == [1])
-        #expect(old.open(both.seal([2], context: []), context: []) == nil)
+        expect(both.open(old.seal([1], context: []), context: []), equals: [1])
+        expectNil(old.open(both.seal([2], context: []), context: []))
     }
 
     @Test("a byte-order mark before the secret makes no difference")
@@ -52,8 +53,8 @@ import Testing
         let marked = ClusterSecret([0xEF, 0xBB, 0xBF] + Array("a secret".utf8))
         var plain = Self.sealer(salt: 1)
         var other = Self.sealer(salt: 2, secret: marked)
-        #expect(other.open(plain.seal([1, 2], context: []), context: []) == [1, 2])
-        #expect(plain.open(other.seal([3, 4], context: []), context: []) == [3, 4])
+        expect(other.open(plain.seal([1, 2], context: []), context: []), equals: [1, 2])
+        expect(plain.open(other.seal([3, 4], context: []), context: []), equals: [3, 4])
     }
 
     @Test("a byte changed or cut off anywhere is noticed")
@@ -64,10 +65,10 @@ import Testing
         for place in packet.indices {
             var damaged = packet
             damaged[place] ^= 1
-            #expect(receiver.open(damaged, context: [5]) == nil)
-            #expect(receiver.open(Array(packet[..<place]), context: [5]) == nil)
+            expectNil(receiver.open(damaged, context: [5]))
+            expectNil(receiver.open(Array(packet[..<place]), context: [5]))
         }
-        #expect(receiver.open(packet, context: [5]) == [1, 2, 3])
+        expect(receiver.open(packet, context: [5]), equals: [1, 2, 3])
     }
 
     @Test("equal packets look different each time, and in each life of a process")
@@ -79,10 +80,10 @@ import Testing
             second.seal([1, 2, 3, 4], context: []),
         ]
         // Salt, count and ciphertext; the first of each life has count 0, so the keys differ.
-        #expect(packets[0][16..<24] == packets[2][16..<24])
-        #expect(packets[0][..<16] != packets[2][..<16])
-        #expect(packets[0][24...] != packets[2][24...])
-        #expect(packets[0][24...] != packets[1][24...])
+        expect(packets[0][16..<24], equals: packets[2][16..<24])
+        expect(packets[0][..<16], differsFrom: packets[2][..<16])
+        expect(packets[0][24...], differsFrom: packets[2][24...])
+        expect(packets[0][24...], differsFrom: packets[1][24...])
     }
 
     @Test("a salt is given up before its counts are used up")
@@ -96,10 +97,10 @@ import Testing
         var receiver = Self.sealer(salt: 9)
         let last = sender.seal([1], context: [])
         let next = sender.seal([1], context: [])
-        #expect(Array(last[..<16]) == salts[0])
-        #expect(Array(next[..<24]) == salts[1] + [0, 0, 0, 0, 0, 0, 0, 0])
-        #expect(receiver.open(last, context: []) == [1])
-        #expect(receiver.open(next, context: []) == [1])
+        expect(Array(last[..<16]), equals: salts[0])
+        expect(Array(next[..<24]), equals: salts[1] + [0, 0, 0, 0, 0, 0, 0, 0])
+        expect(receiver.open(last, context: []), equals: [1])
+        expect(receiver.open(next, context: []), equals: [1])
     }
 
     @Test("opens packets of more senders than it keeps keys of")
@@ -108,7 +109,7 @@ import Testing
         for _ in 0..<2 {
             for salt in 1...UInt8(GossipSealer.cacheLimit + 10) {
                 var sender = Self.sealer(salt: salt)
-                #expect(receiver.open(sender.seal([salt], context: []), context: []) == [salt])
+                expect(receiver.open(sender.seal([salt], context: []), context: []), equals: [salt])
             }
         }
     }
@@ -132,9 +133,9 @@ import Testing
     func hmac() {
         let digest = Crypto.authenticate(
             Array("what do ya want for nothing?".utf8), key: Array("Jefe".utf8))
-        #expect(
-            digest
-                == bytes("5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"))
+        expect(
+            digest,
+            equals: bytes("5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"))
     }
 
     @Test("HKDF-SHA256 gives the first block of RFC 5869's test case 1")
@@ -143,17 +144,17 @@ import Testing
         let secret = [UInt8](repeating: 0x0B, count: 22)
         let salt = (0..<13).map { UInt8($0) }
         let extracted = Crypto.authenticate(secret, key: salt)
-        #expect(
-            extracted
-                == bytes("077709362c2e32df0ddc3f0dc47bba6390b6c73bb50f9c3122ec844ad7c2b3e5"))
+        expect(
+            extracted,
+            equals: bytes("077709362c2e32df0ddc3f0dc47bba6390b6c73bb50f9c3122ec844ad7c2b3e5"))
         let expanded = Crypto.authenticate(
             (0xF0..<0xFA).map { UInt8($0) } + [1], key: extracted)
-        #expect(
-            expanded
-                == bytes("3cb25f25faacd57a90434f64d0362f2a2d2d0a90cf1a5a4c5db02d56ecc4c5bf"))
-        #expect(
-            Crypto.deriveKey(secret: secret, salt: salt, purpose: purpose)
-                == Crypto.authenticate(Array(purpose.utf8) + [1], key: extracted))
+        expect(
+            expanded,
+            equals: bytes("3cb25f25faacd57a90434f64d0362f2a2d2d0a90cf1a5a4c5db02d56ecc4c5bf"))
+        expect(
+            Crypto.deriveKey(secret: secret, salt: salt, purpose: purpose),
+            equals: Crypto.authenticate(Array(purpose.utf8) + [1], key: extracted))
     }
 
     @Test("AES-256-GCM gives test case 14 of its specification")
@@ -161,8 +162,8 @@ import Testing
         let sealed = Crypto.seal(
             [UInt8](repeating: 0, count: 16), key: [UInt8](repeating: 0, count: 32),
             nonce: [UInt8](repeating: 0, count: 12), context: [])
-        #expect(
-            sealed
-                == bytes("cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919"))
+        expect(
+            sealed,
+            equals: bytes("cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919"))
     }
 }

@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Glibc
 import Journal
 import Primitives
@@ -20,22 +21,22 @@ import Testing
         let folder = SnapshotFolder(path: temporary.path)
         let journal = JournalFolder(path: temporary.path)
         let index = LogIndex(40)
-        #expect(folder.perform(.begin(Self.group, index)) == .done)
-        #expect(folder.perform(Self.append([1, 2])) == .done)
-        #expect(folder.perform(.begin(Self.group, index)) == .done)
+        expect(folder.perform(.begin(Self.group, index)), equals: .done)
+        expect(folder.perform(Self.append([1, 2])), equals: .done)
+        expect(folder.perform(.begin(Self.group, index)), equals: .done)
         let large = (0..<1_500_000).map { UInt8(truncatingIfNeeded: $0 / 1000) }
-        #expect(folder.perform(Self.append([9, 8])) == .done)
-        #expect(folder.perform(Self.append(large)) == .done)
-        #expect(try journal.files() == [Self.partial])
-        #expect(folder.perform(.finish(Self.group, index)) == .done)
-        #expect(try journal.files() == [Self.snapshot])
-        #expect(try journal.read(Self.snapshot) == [9, 8] + large)
-        #expect(
-            folder.perform(.read(Self.group, index, offset: 1, byteCount: 3))
-                == .bytes([8, 0, 0]))
-        #expect(
-            folder.perform(.read(Self.group, index, offset: 1_500_001, byteCount: 30))
-                == .bytes([UInt8(truncatingIfNeeded: 1499)]))
+        expect(folder.perform(Self.append([9, 8])), equals: .done)
+        expect(folder.perform(Self.append(large)), equals: .done)
+        try expect(journal.files(), equals: [Self.partial])
+        expect(folder.perform(.finish(Self.group, index)), equals: .done)
+        try expect(journal.files(), equals: [Self.snapshot])
+        try expect(journal.read(Self.snapshot), equals: [9, 8] + large)
+        expect(
+            folder.perform(.read(Self.group, index, offset: 1, byteCount: 3)),
+            equals: .bytes([8, 0, 0]))
+        expect(
+            folder.perform(.read(Self.group, index, offset: 1_500_001, byteCount: 30)),
+            equals: .bytes([UInt8(truncatingIfNeeded: 1499)]))
     }
 
     @Test("one that is given up leaves nothing") func givingUp() throws {
@@ -45,8 +46,8 @@ import Testing
         for request in [
             .begin(Self.group, index), Self.append([1]), .discard(Self.group, index),
             Self.append([2]), .finish(Self.group, index), .discard(Self.group, index),
-        ] { #expect(folder.perform(request) == .done) }
-        #expect(try FileSystem.names(in: temporary.path).isEmpty)
+        ] { expect(folder.perform(request), equals: .done) }
+        expect(try FileSystem.names(in: temporary.path).isEmpty)
     }
 
     @Test("one that is being read is read to its end though it is removed") func reading() throws {
@@ -55,15 +56,15 @@ import Testing
         let index = LogIndex(40)
         for request in [
             .begin(Self.group, index), Self.append([1, 2, 3, 4, 5]), .finish(Self.group, index),
-        ] { #expect(folder.perform(request) == .done) }
+        ] { expect(folder.perform(request), equals: .done) }
         let read = { (offset: Int) in
             folder.perform(.read(Self.group, index, offset: offset, byteCount: 2))
         }
-        #expect(read(0) == .bytes([1, 2]))
-        #expect(JournalFolder(path: temporary.path).perform(.remove(Self.snapshot)) == .done)
-        #expect(read(2) == .bytes([3, 4]))
-        #expect(read(4) == .bytes([5]))
-        #expect(read(4) == .bytes(nil))
+        expect(read(0), equals: .bytes([1, 2]))
+        expect(JournalFolder(path: temporary.path).perform(.remove(Self.snapshot)), equals: .done)
+        expect(read(2), equals: .bytes([3, 4]))
+        expect(read(4), equals: .bytes([5]))
+        expect(read(4), equals: .bytes(nil))
     }
 
     @Test("any number is written at a time, with few files open") func many() throws {
@@ -72,22 +73,22 @@ import Testing
         let index = LogIndex(1)
         let groups = (1...9).map { GroupID($0) }
         var mostOpen = 0
-        for group in groups { #expect(folder.perform(.begin(group, index)) == .done) }
+        for group in groups { expect(folder.perform(.begin(group, index)), equals: .done) }
         for part: UInt8 in 1...3 {
             for group in groups {
                 let bytes = [part, UInt8(group.rawValue)]
-                #expect(folder.perform(.append(group, index, bytes: bytes)) == .done)
+                expect(folder.perform(.append(group, index, bytes: bytes)), equals: .done)
                 mostOpen = max(mostOpen, try openFileCount(in: temporary.path))
             }
         }
-        for group in groups { #expect(folder.perform(.finish(group, index)) == .done) }
-        #expect((1...4).contains(mostOpen))
+        for group in groups { expect(folder.perform(.finish(group, index)), equals: .done) }
+        expect((1...4).contains(mostOpen))
         for group in groups {
             let number = UInt8(group.rawValue)
-            #expect(
-                try FileSystem.read(
-                    temporary.path + "/" + JournalFile.snapshot(group, index).name)
-                    == [1, number, 2, number, 3, number])
+            try expect(
+                FileSystem.read(
+                    temporary.path + "/" + JournalFile.snapshot(group, index).name),
+                equals: [1, number, 2, number, 3, number])
         }
     }
 
@@ -106,10 +107,10 @@ import Testing
         let folder = SnapshotFolder(path: temporary.path + "/absent")
         let outcome = folder.perform(.begin(Self.group, LogIndex(1)))
         let name = JournalFile.partialSnapshot(Self.group, LogIndex(1)).name
-        #expect(
-            outcome
-                == .failed(code: ENOENT, operation: "open \(temporary.path)/absent/\(name)"))
-        #expect(folder.perform(.discard(Self.group, LogIndex(1))) == outcome)
+        expect(
+            outcome,
+            equals: .failed(code: ENOENT, operation: "open \(temporary.path)/absent/\(name)"))
+        expect(folder.perform(.discard(Self.group, LogIndex(1))), equals: outcome)
     }
 
     @Test("room is kept on the disk, more or less of it, and is no file of the journal")
@@ -118,30 +119,32 @@ import Testing
         let folder = SnapshotFolder(path: temporary.path)
         for byteCount in [3 << 20, 5 << 20, 1 << 20, 0, 2 << 20] {
             let outcome = folder.perform(.reserve(byteCount: byteCount))
-            #expect(outcome == .reserved(byteCount: byteCount))
+            expect(outcome, equals: .reserved(byteCount: byteCount))
             var status = stat()
-            #expect(unsafe stat(temporary.path + "/snapshot.reserve", &status) == 0)
-            #expect(Int(status.st_blocks) * 512 >= byteCount)
-            #expect(Int(status.st_blocks) * 512 < byteCount + 1 << 16)
+            unsafe expect(stat(temporary.path + "/snapshot.reserve", &status), equals: 0)
+            expect(Int(status.st_blocks) * 512, atLeast: byteCount)
+            expect(Int(status.st_blocks) * 512, below: byteCount + 1 << 16)
         }
         // There is room for it as it is; and then not by far.
-        #expect(folder.perform(.giveReserve(byteCount: 1 << 20)) == .reserved(byteCount: 2 << 20))
-        #expect(folder.perform(.giveReserve(byteCount: 1 << 60)) == .reserved(byteCount: 2 << 20))
+        expect(
+            folder.perform(.giveReserve(byteCount: 1 << 20)), equals: .reserved(byteCount: 2 << 20))
+        expect(
+            folder.perform(.giveReserve(byteCount: 1 << 60)), equals: .reserved(byteCount: 2 << 20))
         // More than any disk has.
-        #expect(folder.perform(.reserve(byteCount: 1 << 60)) == .reserved(byteCount: 2 << 20))
-        #expect(try JournalFolder(path: temporary.path).files().isEmpty)
+        expect(folder.perform(.reserve(byteCount: 1 << 60)), equals: .reserved(byteCount: 2 << 20))
+        expect(try JournalFolder(path: temporary.path).files().isEmpty)
         let reserve = SnapshotReserveFile(path: temporary.path + "/snapshot.reserve")
-        #expect(reserve.change(to: 10 << 20) == 10 << 20)
-        #expect(reserve.give(5 << 20))
-        #expect(try FileSystem.read(reserve.path).count == 5 << 20)
-        #expect(reserve.give(1))
-        #expect(try FileSystem.read(reserve.path).count == (5 << 20) - (256 << 10))
-        #expect(reserve.give(5 << 20))
-        #expect(!reserve.give(1), "there is nothing left")
+        expect(reserve.change(to: 10 << 20), equals: 10 << 20)
+        expect(reserve.give(5 << 20))
+        try expect(FileSystem.read(reserve.path).count, equals: 5 << 20)
+        expect(reserve.give(1))
+        try expect(FileSystem.read(reserve.path).count, equals: (5 << 20) - (256 << 10))
+        expect(reserve.give(5 << 20))
+        expect(!reserve.give(1), "there is nothing left")
         // Others write meanwhile: no more than a little of this.
         let large = 512 << 20
-        #expect(reserve.change(to: large) == large)
+        expect(reserve.change(to: large), equals: large)
         let lacking = try FileSystem.freeByteCount(at: temporary.path) + large / 2
-        #expect((1..<large).contains(reserve.makeRoom(for: lacking)))
+        expect((1..<large).contains(reserve.makeRoom(for: lacking)))
     }
 }

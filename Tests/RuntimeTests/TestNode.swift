@@ -1,4 +1,5 @@
 import EventLoop
+import Expectations
 import Node
 import Primitives
 import Testing
@@ -48,7 +49,7 @@ enum TestNode {
     private static func freePorts(_ count: Int) throws -> [UInt16] {
         let loop = try Loop()
         defer { loop.close() }
-        let any = try #require(SocketAddress(anyPort))
+        let any = try require(SocketAddress(anyPort))
         let listeners = try (0..<count).map { _ in
             try TCPListener(loop: loop, address: any) { $0.close() }
         }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -18,9 +19,9 @@ import Testing
             return took?.processor ?? 0
         }
         let longest = (0..<950).map { _ in turn(wall: 10_000, busy: 10_000) }.max()
-        #expect(readings == 10 && longest == 10_000)
+        expect(readings == 10 && longest == 10_000)
         let preempted = turn(wall: 50_000_000, busy: 6_000_000)
-        #expect((6_000_000...7_000_000).contains(preempted))
+        expect((6_000_000...7_000_000).contains(preempted))
     }
 
     @Test func reportsProcessorUsageEveryTenSeconds() {
@@ -31,9 +32,9 @@ import Testing
             }
             return meter.takeUsage()
         }
-        #expect(usage(second: 1, busySeconds: 1) == 0)
-        #expect(usage(second: 10, busySeconds: 9) == nil)
-        #expect(usage(second: 11, busySeconds: 10) == 90)
-        #expect(usage(second: 31, busySeconds: 11) == 5)
+        expect(usage(second: 1, busySeconds: 1), equals: 0)
+        expectNil(usage(second: 10, busySeconds: 9))
+        expect(usage(second: 11, busySeconds: 10), equals: 90)
+        expect(usage(second: 31, busySeconds: 11), equals: 5)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Search
 import Testing
@@ -6,17 +7,17 @@ import Testing
     @Test("options and fields are read in any case") func parsing() throws {
         let line = "i on json prefix 2 a: b: NOHL schema $.t as t tag sortable $.n numeric"
         let definition = try IndexDefinition(words: words(line))
-        #expect(definition.isJSON && definition.prefixes == words("a: b:"))
-        #expect(definition.fields.map(\.name) == words("t $.n"))
-        #expect(definition.fields.map(\.kind) == [.tag, .numeric])
-        #expect(definition.fields.map(\.flags) == [[.sortable], []])
-        #expect(definition.fields[0].separator == nil)
+        expect(definition.isJSON && definition.prefixes == words("a: b:"))
+        expect(definition.fields.map(\.name), equals: words("t $.n"))
+        expect(definition.fields.map(\.kind), equals: [.tag, .numeric])
+        expect(definition.fields.map(\.flags), equals: [[.sortable], []])
+        expectNil(definition.fields[0].separator)
     }
 
     @Test("the default is all hashes, with commas between tags") func defaults() throws {
         let definition = try IndexDefinition(words: words("i SCHEMA t TAG"))
-        #expect(!definition.isJSON && definition.prefixes == [[]])
-        #expect(definition.fields[0].separator == UInt8(ascii: ","))
+        expect(!definition.isJSON && definition.prefixes == [[]])
+        expect(definition.fields[0].separator, equals: UInt8(ascii: ","))
     }
 
     @Test(
@@ -32,7 +33,7 @@ import Testing
             ("i X SCHEMA t TAG", "unknown argument"),
         ])
     func refusals(line: String, message: String) {
-        #expect(refusal { try IndexDefinition(words: words(line)) }.contains(message))
+        expect(refusal { try IndexDefinition(words: words(line)) }.contains(message))
     }
 
     @Test("fields, prefixes and bytes are limited", arguments: [0, 1]) func limits(excess: Int) {
@@ -44,17 +45,18 @@ import Testing
             "i PREFIX \(prefixCount)\(String(repeating: " p", count: prefixCount)) SCHEMA t TAG",
         ] {
             let isAccepted = refusal { try IndexDefinition(words: words(line)) } == "accepted"
-            #expect(isAccepted == (excess == 0), "\(line.suffix(30))")
+            expect(isAccepted, equals: (excess == 0), "\(line.suffix(30))")
         }
     }
 
     @Test("FT.ALTER adds fields, and can't change the last one") func altering() throws {
         let definition = try IndexDefinition(words: words("i SCHEMA t TAG"))
         let altered = try definition.altered(by: words("SKIPINITIALSCAN SCHEMA ADD n NUMERIC"))
-        #expect(altered.words == words("i SCHEMA t TAG n NUMERIC"))
+        expect(altered.words, equals: words("i SCHEMA t TAG n NUMERIC"))
         for added in ["t NUMERIC", "SORTABLE AS x TAG", "NOINDEX TAG"] {
-            #expect(
-                refusal { try definition.altered(by: words("SCHEMA ADD \(added)")) } != "accepted")
+            expect(
+                refusal { try definition.altered(by: words("SCHEMA ADD \(added)")) },
+                differsFrom: "accepted")
         }
     }
 
@@ -66,12 +68,12 @@ import Testing
             (alias, "02" + "0100000061" + "0100000069"),
         ] {
             let bytes = entry.bytes
-            #expect(bytes.map { hexadecimal(UInt64($0), digitCount: 2) }.joined() == expected)
+            expect(bytes.map { hexadecimal(UInt64($0), digitCount: 2) }.joined(), equals: expected)
             let decoded = CatalogEntry(bytes.span)
-            #expect(decoded?.bytes == bytes)
+            expect(decoded?.bytes, equals: bytes)
             for count in bytes.indices {
                 let truncated = CatalogEntry(bytes.span.extracting(first: count))
-                #expect(truncated == nil)
+                expectNil(truncated)
             }
         }
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Search
 import Testing
 
@@ -14,7 +15,7 @@ import Testing
             (#"@c:{""}"#, "b"), ("ismissing(@t)", "d"),
         ])
     func tags(query: String, keys: String) throws {
-        #expect(try Catalog.find(query, "DIALECT 2") == keys)
+        try expect(Catalog.find(query, "DIALECT 2"), equals: keys)
     }
 
     @Test(
@@ -26,7 +27,7 @@ import Testing
             ("@n<1", "c"), ("@n<=1", "ac"), ("@g:[10 50 100 km]", "a"), ("@g:[10 50 100 mi]", "ab"),
         ])
     func numbers(query: String, keys: String) throws {
-        #expect(try Catalog.find(query, "DIALECT 2") == keys)
+        try expect(Catalog.find(query, "DIALECT 2"), equals: keys)
     }
 
     @Test(
@@ -38,8 +39,8 @@ import Testing
             ("@n:[1 2] ~@t:{red}", "ab", "ab"),
         ])
     func precedence(query: String, first: String, second: String) throws {
-        #expect(try Catalog.find(query) == first)
-        #expect(try Catalog.find(query, "DIALECT 2") == second)
+        try expect(Catalog.find(query), equals: first)
+        try expect(Catalog.find(query, "DIALECT 2"), equals: second)
     }
 
     @Test(
@@ -49,7 +50,7 @@ import Testing
             ("@n:[($p +inf]", "1", "bd"), ("@n:[-$p 1]", "0.5", "ac"),
         ])
     func parameters(query: String, value: String, keys: String) throws {
-        #expect(try Catalog.find(query, "PARAMS 2 p \(value) DIALECT 2") == keys)
+        try expect(Catalog.find(query, "PARAMS 2 p \(value) DIALECT 2"), equals: keys)
     }
 
     @Test(
@@ -58,7 +59,7 @@ import Testing
             ("FILTER n (1 2", "b"), ("GEOFILTER g 10 51 1 m", "b"), ("INKEYS 3 d x a", "ad"),
         ])
     func filters(options: String, keys: String) throws {
-        #expect(try Catalog.find("*", options) == keys)
+        try expect(Catalog.find("*", options), equals: keys)
     }
 
     @Test(
@@ -82,7 +83,7 @@ import Testing
             ("*", "RETURN 2 a", "fewer follow"), ("*", "NOTHING", "Unknown argument"),
         ])
     func refusals(query: String, options: String, message: String) {
-        #expect(refusal { try Catalog.request(query, options) }.contains(message))
+        expect(refusal { try Catalog.request(query, options) }.contains(message))
     }
 
     @Test("nesting is limited", arguments: [("(", ")"), ("-", "")])
@@ -93,19 +94,19 @@ import Testing
                 + String(repeating: closing, count: count)
             return refusal { try Catalog.request(text, "DIALECT 2") }
         }
-        #expect(outcome(SearchLimits.queryDepth - 1) == "accepted")
-        #expect(outcome(SearchLimits.queryDepth).contains("nested"))
+        expect(outcome(SearchLimits.queryDepth - 1), equals: "accepted")
+        expect(outcome(SearchLimits.queryDepth).contains("nested"))
     }
 
     @Test("a query's size counts its parameters") func size() {
         let padded = String(repeating: " ", count: SearchLimits.queryByteCount - 7)
-        #expect(
+        expect(
             refusal { try Catalog.request("@t:{$p}" + padded, "PARAMS 2 p x") }.contains("exceeds"))
     }
 
     @Test("repeating RETURN doesn't lift its limit") func columns() {
         let options = (0...3 * SearchLimits.fieldCount).map { "RETURN 1 f\($0)" }
-        #expect(
+        expect(
             refusal { try Catalog.request("*", options.joined(separator: " ")) }.contains(
                 "RETURN may"))
     }

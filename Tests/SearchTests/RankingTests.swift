@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Search
 import Testing
@@ -19,6 +20,6 @@ import Testing
         let count = ranking.count
         let keys = ranking.keys()
         let expected = all.sorted { $0 < $1 }.dropFirst(page.lowerBound).prefix(page.count)
-        #expect(count == 200 && keys == expected.map { [$0.key] })
+        expect(count == 200 && keys == expected.map { [$0.key] })
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Foundation
 import Primitives
 import Settings
@@ -17,13 +18,13 @@ struct SettingsDocumentsTests {
         if rewrites {
             try Data(SettingsDocuments.exampleFile.utf8).write(to: url)
         }
-        #expect(try String(contentsOf: url, encoding: .utf8) == SettingsDocuments.exampleFile)
+        try expect(String(contentsOf: url, encoding: .utf8), equals: SettingsDocuments.exampleFile)
     }
 
     @Test("cluster.example.toml loads as the defaults")
     func exampleLoads() throws {
         let path = Self.root.appending(path: "cluster.example.toml").path
-        #expect(try NodeSettings.load(file: path) == .standard)
+        try expect(NodeSettings.load(file: path), equals: .standard)
     }
 
     @Test("docs/reference/configuration.md holds the table")
@@ -32,13 +33,13 @@ struct SettingsDocumentsTests {
         let start = "<!-- settings: made from the table in Sources/Settings -->\n"
         let end = "<!-- end of settings -->\n"
         let page = try String(contentsOf: url, encoding: .utf8)
-        let from = try #require(page.range(of: start)).upperBound
-        let to = try #require(page.range(of: end)).lowerBound
+        let from = try require(page.range(of: start)).upperBound
+        let to = try require(page.range(of: end)).lowerBound
         if rewrites {
             let rewritten = page[..<from] + SettingsDocuments.tables + "\n" + page[to...]
             try Data(rewritten.utf8).write(to: url)
         } else {
-            #expect(String(page[from..<to]) == SettingsDocuments.tables + "\n")
+            expect(String(page[from..<to]), equals: SettingsDocuments.tables + "\n")
         }
     }
 
@@ -47,25 +48,25 @@ struct SettingsDocumentsTests {
     )
     func flagsCoverAll() throws {
         for setting in Setting.all where !setting.isSecret {
-            let literal = try #require(setting.literal ?? setting.example)
+            let literal = try require(setting.literal ?? setting.example)
             let text = literal == "[]" ? literal : literal.filter { !"\"[]".contains($0) }
             let settings = try NodeSettings.load(file: nil, flags: ["--\(setting.key)", text])
-            #expect(
-                try NodeSettings.load(file: nil, environment: [(setting.variable, text)])
-                    == settings)
+            try expect(
+                NodeSettings.load(file: nil, environment: [(setting.variable, text)]),
+                equals: settings)
         }
     }
 
     @Test("no key stands twice, and those without a section stand first")
     func keys() {
         let keys = Setting.all.map(\.key)
-        #expect(Set(keys).count == keys.count)
-        #expect(Set(Setting.all.map(\.variable)).count == keys.count)
+        expect(Set(keys).count, equals: keys.count)
+        expect(Set(Setting.all.map(\.variable)).count, equals: keys.count)
         let sections = Setting.all.map(\.section)
         let firsts = sections.enumerated().filter { index, section in
             index == 0 || sections[index - 1] != section
         }
-        #expect(Set(firsts.map(\.element)).count == firsts.count)
-        #expect(sections.first == "")
+        expect(Set(firsts.map(\.element)).count, equals: firsts.count)
+        expect(sections.first, equals: "")
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Settings
 import Testing
@@ -39,8 +40,8 @@ private let accessChoices = """
 struct SettingsLoaderTests {
     @Test("are the defaults without a file or flags")
     func defaults() throws {
-        #expect(try NodeSettings.load(file: nil) == .standard)
-        #expect(try load("") == .standard)
+        try expect(NodeSettings.load(file: nil), equals: .standard)
+        try expect(load(""), equals: .standard)
     }
 
     @Test("record what differs from the defaults, also where the last value is none")
@@ -48,10 +49,10 @@ struct SettingsLoaderTests {
         let settings = try NodeSettings.load(
             file: nil, environment: [("MARTLET_LIMITS_MAX_MEMORY", "1gb")],
             flags: ["--limits.max-memory=auto", "--listen.plain=off", "--raft.heartbeat=60ms"])
-        #expect(settings.limits == NodeLimits())
-        #expect(settings.plainListen == nil)
-        #expect(Array(settings.literals.keys) == ["listen.plain", "raft.heartbeat"])
-        #expect(settings.literals["listen.plain"] == "\"off\"")
+        expect(settings.limits, equals: NodeLimits())
+        expectNil(settings.plainListen)
+        expect(Array(settings.literals.keys), equals: ["listen.plain", "raft.heartbeat"])
+        expect(settings.literals["listen.plain"], equals: "\"off\"")
     }
 
     @Test("come from the file, and a flag overrides it")
@@ -72,17 +73,18 @@ struct SettingsLoaderTests {
             """
         let settings = try load(
             text, flags: ["--node.loops", "4", "--cluster.name=other", "--log.format", "json"])
-        #expect(settings.durability == .periodic)
-        #expect(settings.loopCount == 4)
-        #expect(settings.cluster.name == "other")
-        #expect(settings.logFormat == .json)
-        #expect(
-            settings.cluster.seeds == [
+        expect(settings.durability, equals: .periodic)
+        expect(settings.loopCount, equals: 4)
+        expect(settings.cluster.name, equals: "other")
+        expect(settings.logFormat, equals: .json)
+        expect(
+            settings.cluster.seeds,
+            equals: [
                 Address(host: "a.example", port: 17000), Address(host: "::1", port: 17001),
             ])
-        #expect(settings.limits.requests.bulkByteCount == 1_048_576)
-        #expect(settings.limits.queryBufferByteCount == 2 << 30)
-        #expect(settings.electionMilliseconds == 1000)
+        expect(settings.limits.requests.bulkByteCount, equals: 1_048_576)
+        expect(settings.limits.queryBufferByteCount, equals: 2 << 30)
+        expect(settings.electionMilliseconds, equals: 1000)
     }
 
     @Test("read secrets from the file that they name, without the line's end")
@@ -90,15 +92,15 @@ struct SettingsLoaderTests {
         let settings = try load(
             "[cluster]\nsecret = \"file:keys/secret\"",
             others: [("keys/secret", "0123456789abcdef\n")])
-        #expect(settings.secret == "0123456789abcdef")
+        expect(settings.secret, equals: "0123456789abcdef")
     }
 
     @Test("take a byte-order mark for no text") func mark() throws {
         let settings = try load(
             "\u{FEFF}[cluster]\nname = \"prod\"\nsecret = \"file:keys/secret\"",
             others: [("keys/secret", "\u{FEFF}\n0123456789abcdef\n")])
-        #expect(settings.cluster.name == "prod")
-        #expect(settings.secret == "0123456789abcdef")
+        expect(settings.cluster.name, equals: "prod")
+        expect(settings.secret, equals: "0123456789abcdef")
     }
 
     @Test(
@@ -178,7 +180,7 @@ struct SettingsLoaderTests {
             ),
         ])
     func refusals(text: String, message: String) {
-        #expect(refusal(text) == message)
+        expect(refusal(text), equals: message)
     }
 
     @Test(
@@ -235,7 +237,7 @@ struct SettingsLoaderTests {
             ),
         ])
     func contradictions(text: String, message: String) {
-        #expect(refusal(text) == message)
+        expect(refusal(text), equals: message)
     }
 
     @Test("have one host for all listeners that have no other address")
@@ -251,29 +253,29 @@ struct SettingsLoaderTests {
             [security]
             password = "x"
             """)
-        #expect(settings.peerAddress == Address(host: "a.example", port: 17000))
-        #expect(settings.plainAddress == Address(host: "a.example", port: 6380))
-        #expect(settings.clusterAddress == Address(host: "b.example", port: 1))
-        #expect(settings.adminAddress == Address(host: "127.0.0.1", port: 7080))
-        #expect(
-            try load("[listen]\npeer = \"[::]:1\"\n[advertise]\nhost = \"fd00::1\"").peerAddress
-                == Address(host: "fd00::1", port: 1))
+        expect(settings.peerAddress, equals: Address(host: "a.example", port: 17000))
+        expect(settings.plainAddress, equals: Address(host: "a.example", port: 6380))
+        expect(settings.clusterAddress, equals: Address(host: "b.example", port: 1))
+        expect(settings.adminAddress, equals: Address(host: "127.0.0.1", port: 7080))
+        try expect(
+            load("[listen]\npeer = \"[::]:1\"\n[advertise]\nhost = \"fd00::1\"").peerAddress,
+            equals: Address(host: "fd00::1", port: 1))
         for wrong in ["a.example:7000", "[::1]", "", "a b"] {
-            #expect(refusal("[advertise]\nhost = \"\(wrong)\"") != "accepted", "\(wrong)")
+            expect(refusal("[advertise]\nhost = \"\(wrong)\""), differsFrom: "accepted", "\(wrong)")
         }
     }
 
     @Test("allow a client listener off loopback with a password, or when insisted on")
     func openListener() {
         let open = "[listen]\ncluster = \"10.0.0.1:7000\"\n"
-        #expect(refusal(open + "[security]\npassword = \"x\"") == "accepted")
-        #expect(refusal(open, flags: ["--security.insecure"]) == "accepted")
+        expect(refusal(open + "[security]\npassword = \"x\""), equals: "accepted")
+        expect(refusal(open, flags: ["--security.insecure"]), equals: "accepted")
     }
 
     @Test("name line and column of a syntax error")
     func syntaxErrors() {
-        #expect(refusal("[node]\nloops = = 2").hasPrefix("node.toml:2:9: found a syntax error"))
-        #expect(refusal("[node]\nloops = 1\nloops = 2").hasPrefix("node.toml:3:"))
+        expect(refusal("[node]\nloops = = 2").hasPrefix("node.toml:2:9: found a syntax error"))
+        expect(refusal("[node]\nloops = 1\nloops = 2").hasPrefix("node.toml:3:"))
     }
 
     @Test(
@@ -297,7 +299,7 @@ struct SettingsLoaderTests {
             ),
         ])
     func flags(flags: [String], message: String) {
-        #expect(refusal("", flags: flags) == message)
+        expect(refusal("", flags: flags), equals: message)
     }
 
     @Test("come from the environment, which overrides the file and is overridden by flags")
@@ -310,11 +312,11 @@ struct SettingsLoaderTests {
                 "MARTLET": "/usr/bin/martlet", "PATH": "/bin",
             ],
             flags: ["--node.loops", "4"], others: [("keys/secret", "0123456789abcdef\n")])
-        #expect(settings.cluster.name == "environment")
-        #expect(settings.loopCount == 4)
-        #expect(settings.logFormat == .json)
-        #expect(settings.cluster.seeds.map(\.host) == ["a", "b"])
-        #expect(settings.secret == "0123456789abcdef")
+        expect(settings.cluster.name, equals: "environment")
+        expect(settings.loopCount, equals: 4)
+        expect(settings.logFormat, equals: .json)
+        expect(settings.cluster.seeds.map(\.host), equals: ["a", "b"])
+        expect(settings.secret, equals: "0123456789abcdef")
     }
 
     @Test("point to CONFIG SET when given a runtime parameter")
@@ -327,7 +329,7 @@ struct SettingsLoaderTests {
         }
         let problems: [SettingProblem] = error?.problems ?? []
         let hasHint = problems.map { $0.expected.hasSuffix("set it with CONFIG SET)") }
-        #expect(hasHint == [true, true, true, false])
+        expect(hasHint, equals: [true, true, true, false])
     }
 
     @Test(
@@ -364,7 +366,7 @@ struct SettingsLoaderTests {
             ),
         ])
     func variables(name: String, value: String, message: String) {
-        #expect(refusal("", environment: [name: value]) == message)
+        expect(refusal("", environment: [name: value]), equals: message)
     }
 
     @Test(
@@ -376,7 +378,7 @@ struct SettingsLoaderTests {
             "MARTLET_CLIENTS_PORT_7000_TCP_PORT",
         ])
     func serviceLinks(name: String) {
-        #expect(refusal("", environment: [name: "tcp://10.0.0.1:6379"]) == "accepted")
+        expect(refusal("", environment: [name: "tcp://10.0.0.1:6379"]) == "accepted")
     }
 
     @Test(
@@ -384,13 +386,13 @@ struct SettingsLoaderTests {
         arguments: ["MARTLET_PORT", "MARTLET_PLAIN_PORT"])
     func numberedPorts(name: String) {
         let message = refusal("", environment: [name: "6380"])
-        #expect(message.hasPrefix("\(name): found an unknown variable, "))
+        expect(message.hasPrefix("\(name): found an unknown variable, "))
     }
 
     @Test("name everything that is wrong at once")
     func allProblems() {
         let message = refusal("durability = 1\n[node]\nloop = 1")
-        #expect(message.split(separator: "\n").count == 2)
+        expect(message.split(separator: "\n").count, equals: 2)
     }
 
     @Test("say which file can't be read")
@@ -398,9 +400,9 @@ struct SettingsLoaderTests {
         let error = #expect(throws: SettingsError.self) {
             _ = try NodeSettings.load(file: "/nonexistent/node.toml")
         }
-        #expect(
-            error?.description
-                == "/nonexistent/node.toml: found a file that can't be read (No such file or "
+        expect(
+            error?.description,
+            equals: "/nonexistent/node.toml: found a file that can't be read (No such file or "
                 + "directory), expected settings in TOML")
     }
 }

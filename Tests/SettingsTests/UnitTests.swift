@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Settings
 import Testing
@@ -11,7 +12,7 @@ struct UnitTests {
             (1 << 40, "1024gb"),
         ])
     func bytes(count: Int, text: String) {
-        #expect(byteText(count) == text)
+        expect(byteText(count), equals: text)
     }
 
     @Test(
@@ -23,7 +24,7 @@ struct UnitTests {
             ("node1", .name), ("1.2.3", .name),
         ])
     func hosts(host: String, kind: HostKind) {
-        #expect(HostKind(host) == kind)
+        expect(HostKind(host), equals: kind)
     }
 
     @Test(
@@ -34,7 +35,7 @@ struct UnitTests {
     func sizes(text: String, count: Int) throws {
         let settings = try NodeSettings.load(
             file: nil, flags: ["--limits.max-bulk-length", text])
-        #expect(settings.limits.requests.bulkByteCount == count)
+        expect(settings.limits.requests.bulkByteCount, equals: count)
     }
 
     @Test(

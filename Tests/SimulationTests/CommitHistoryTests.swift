@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -12,9 +13,9 @@ import Testing
     func commitInOlderTerm() {
         var history = CommitHistory()
         history.appends(group, ownIndex: LogIndex(5), term: Term(3))
-        #expect(history.commits(group, member, through: LogIndex(4), term: Term(2)) == nil)
-        #expect(history.commits(group, member, through: LogIndex(5), term: Term(2)) != nil)
-        #expect(history.commits(group, member, through: LogIndex(6), term: Term(3)) == nil)
+        expectNil(history.commits(group, member, through: LogIndex(4), term: Term(2)))
+        expect(history.commits(group, member, through: LogIndex(5), term: Term(2)) != nil)
+        expectNil(history.commits(group, member, through: LogIndex(6), term: Term(3)))
     }
 
     @Test("after a loss, a replica doesn't acknowledge what has replaced its committed entries")
@@ -22,12 +23,12 @@ import Testing
         var history = CommitHistory()
         history.allowRewrite()
         history.appends(group, ownIndex: LogIndex(5), term: Term(3))
-        #expect(history.commits(group, member, through: LogIndex(7), term: Term(2)) == nil)
-        #expect(history.commits(group, member, through: LogIndex(7), term: Term(3)) == nil)
-        #expect(history.acknowledges(group, member, through: LogIndex(4), term: Term(3)) == nil)
-        #expect(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)) != nil)
+        expectNil(history.commits(group, member, through: LogIndex(7), term: Term(2)))
+        expectNil(history.commits(group, member, through: LogIndex(7), term: Term(3)))
+        expectNil(history.acknowledges(group, member, through: LogIndex(4), term: Term(3)))
+        expect(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)) != nil)
         // A snapshot of the leader has replaced all.
-        #expect(history.commits(group, member, through: LogIndex(9), term: Term(3)) == nil)
-        #expect(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)) == nil)
+        expectNil(history.commits(group, member, through: LogIndex(9), term: Term(3)))
+        expectNil(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)))
     }
 }

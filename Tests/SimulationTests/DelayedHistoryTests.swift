@@ -1,3 +1,4 @@
+import Expectations
 import Simulation
 import Testing
 
@@ -53,7 +54,7 @@ private func scheduled(_ invoked: Int, _ numbers: [Int]) -> HistoryEntry {
                 scheduled(20, [100]), range(22, [10]), range(150, [10]), scheduled(160, []),
                 range(170, [10, 100]),
             ]
-        #expect(fault(history) == nil)
+        expectNil(fault(history))
     }
 
     @Test("an entry that was removed is gone, even if the reply to its XADD was lost")
@@ -63,8 +64,8 @@ private func scheduled(_ invoked: Int, _ numbers: [Int]) -> HistoryEntry {
             invoked: .milliseconds(20))
         let seen = added + [unknown, range(30, [10, 20])]
         let removal = entry(40, 41, .cancel(id(20)), .integer(1))
-        #expect(fault(seen + [removal, range(50, [10])]) == nil)
-        #expect(fault(seen + [range(50, [10])]) != nil)
+        expectNil(fault(seen + [removal, range(50, [10])]))
+        expect(fault(seen + [range(50, [10])]) != nil)
     }
 
     @Test("what no such stream shows is found") func impossible() {
@@ -81,7 +82,7 @@ private func scheduled(_ invoked: Int, _ numbers: [Int]) -> HistoryEntry {
                 ], "missed"
             ),
         ] {
-            #expect(fault(added + wrong)?.contains(text) == true, "\(text)")
+            expect(fault(added + wrong)?.contains(text), equals: true, "\(text)")
         }
     }
 }

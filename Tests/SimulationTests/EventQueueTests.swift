@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -15,24 +16,24 @@ import Testing
         }
         expected.sort { ($0.time, $0.event) < ($1.time, $1.event) }
         for (time, event) in expected {
-            #expect(queue.nextTime == time)
-            #expect(queue.next() == event)
-            #expect(queue.now == time)
+            expect(queue.nextTime, equals: time)
+            expect(queue.next(), equals: event)
+            expect(queue.now, equals: time)
         }
-        #expect(queue.next() == nil)
+        expectNil(queue.next())
     }
 
     @Test("never goes back in time")
     func late() {
         var queue = EventQueue<String>()
         queue.schedule("second", at: 10)
-        #expect(queue.next() == "second")
+        expect(queue.next(), equals: "second")
         queue.schedule("late", at: 3)
         queue.schedule("later", after: 1)
-        #expect(queue.next() == "late")
-        #expect(queue.now == 10)
-        #expect(queue.next() == "later")
-        #expect(queue.now == 11)
+        expect(queue.next(), equals: "late")
+        expect(queue.now, equals: 10)
+        expect(queue.next(), equals: "later")
+        expect(queue.now, equals: 11)
     }
 }
 
@@ -43,12 +44,12 @@ import Testing
             driftPartsPerMillion: partsPerMillion, wallOffsetMilliseconds: 0, bootID: 1)
         let start = clock.moment(at: 0)
         let end = clock.moment(at: .seconds(100))
-        #expect(
-            end.boot.nanoseconds(since: start.boot)
-                == UInt64(100_000_000_000 + partsPerMillion * 100_000))
-        #expect(
-            end.wallMilliseconds - start.wallMilliseconds
-                == Int64(100_000 + partsPerMillion / 10))
+        expect(
+            end.boot.nanoseconds(since: start.boot),
+            equals: UInt64(100_000_000_000 + partsPerMillion * 100_000))
+        expect(
+            end.wallMilliseconds - start.wallMilliseconds,
+            equals: Int64(100_000 + partsPerMillion / 10))
     }
 
     @Test("a step moves the wall clock alone")
@@ -58,8 +59,8 @@ import Testing
         let before = clock.moment(at: 5)
         clock.step(milliseconds: -3_600_000)
         let after = clock.moment(at: 5)
-        #expect(after.boot == before.boot)
-        #expect(after.wallMilliseconds == before.wallMilliseconds - 3_600_000)
+        expect(after.boot, equals: before.boot)
+        expect(after.wallMilliseconds, equals: before.wallMilliseconds - 3_600_000)
     }
 
     @Test("a reboot starts the boot clock anew")
@@ -67,8 +68,8 @@ import Testing
         var clock = VirtualClock(
             driftPartsPerMillion: 0, wallOffsetMilliseconds: 0, bootID: 1)
         clock.reboot(at: .seconds(50), offset: .seconds(3), bootID: 2)
-        #expect(clock.moment(at: .seconds(52)).boot.nanoseconds == .seconds(5))
-        #expect(clock.bootID == 2)
+        expect(clock.moment(at: .seconds(52)).boot.nanoseconds, equals: .seconds(5))
+        expect(clock.bootID, equals: 2)
     }
 }
 
@@ -83,17 +84,17 @@ import Testing
             sum += time
             longest = max(longest, time)
         }
-        #expect((UInt64.microseconds(9_500)...(.microseconds(10_500))).contains(sum / 20_000))
-        #expect(longest > .milliseconds(60))
-        #expect(longest <= .milliseconds(160))
+        expect((UInt64.microseconds(9_500)...(.microseconds(10_500))).contains(sum / 20_000))
+        expect(longest, above: .milliseconds(60))
+        expect(longest, atMost: .milliseconds(160))
     }
 
     @Test("a shuffle keeps every element")
     func shuffle() {
         var generator = SeededGenerator(seed: 3)
         let shuffled = generator.shuffle(Array(0..<50))
-        #expect(shuffled != Array(0..<50))
-        #expect(shuffled.sorted() == Array(0..<50))
+        expect(shuffled, differsFrom: Array(0..<50))
+        expect(shuffled.sorted(), equals: Array(0..<50))
     }
 }
 
@@ -106,11 +107,11 @@ import Testing
             return trace.digest
         }
         let base = digest(1, 2, 3, nil)
-        #expect(digest(1, 2, 3, nil) == base)
+        expect(digest(1, 2, 3, nil), equals: base)
         for other in [
             digest(2, 2, 3, nil), digest(1, 3, 3, nil), digest(1, 2, 4, nil), digest(1, 2, 3, "x"),
         ] {
-            #expect(other != base)
+            expect(other, differsFrom: base)
         }
     }
 
@@ -118,10 +119,10 @@ import Testing
     func last() {
         var trace = Trace(capacity: 3)
         for host in 0..<5 { trace.record(.tick, at: UInt64(host) * 1_000, host: host) }
-        #expect(
-            trace.last(2) == ["0.000003 host 3 tick", "0.000004 host 4 tick"])
-        #expect(trace.last(9).count == 3)
-        #expect(trace.last(9) { $0.host == 2 } == ["0.000002 host 2 tick"])
-        #expect(trace.count == 5)
+        expect(
+            trace.last(2), equals: ["0.000003 host 3 tick", "0.000004 host 4 tick"])
+        expect(trace.last(9).count, equals: 3)
+        expect(trace.last(9) { $0.host == 2 }, equals: ["0.000002 host 2 tick"])
+        expect(trace.count, equals: 5)
     }
 }

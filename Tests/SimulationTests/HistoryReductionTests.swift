@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -44,9 +45,9 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
     func lostWrite() {
         let write = entry(0, at: 300, set("v21"), ok)
         let late = get(2, at: 500, "v20")
-        #expect(shown(.register, calm + [write, get(2, at: 500, "v21")]) == nil)
+        expectNil(shown(.register, calm + [write, get(2, at: 500, "v21")]))
         let after = [entry(0, at: 600, set("v22"), ok), get(1, at: 700, "v22")]
-        #expect(shown(.register, calm + [write, late] + after) == [calm[38], write, late])
+        expect(shown(.register, calm + [write, late] + after), equals: [calm[38], write, late])
     }
 
     @Test("of writes alone it shows those whose replies contradict each other")
@@ -56,7 +57,7 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
                 0, at: milliseconds, .append(key: 0, value: .ascii(value)), .integer(length))
         }
         let history = [append(10, "v1", 2), append(20, "v2", 4), append(30, "v3", 4)]
-        #expect(shown(.register, history) == Array(history[1...]))
+        expect(shown(.register, history), equals: Array(history[1...]))
     }
 
     @Test("of a read that shows a refused write it shows both, and what was there before")
@@ -64,16 +65,17 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
         var refused = entry(0, at: 300, set("v21"), nil)
         refused.isRefused = true
         let read = get(2, at: 500, "v21")
-        #expect(shown(.register, calm + [refused, read]) == [calm[39], refused, read])
+        expect(shown(.register, calm + [refused, read]), equals: [calm[39], refused, read])
     }
 
     @Test("a write of unknown outcome may explain what is seen, and isn't taken for a fault")
     func unknownWrite() {
         let unknown = entry(0, at: 300, set("v21"), nil)
         let reads = [get(1, at: 400, "v20"), get(1, at: 500, "v21")]
-        #expect(shown(.register, calm + [unknown] + reads) == nil)
+        expectNil(shown(.register, calm + [unknown] + reads))
         let back = get(1, at: 600, "v20")
-        #expect(shown(.register, calm + [unknown] + reads + [back]) == [calm[38], reads[1], back])
+        expect(
+            shown(.register, calm + [unknown] + reads + [back]), equals: [calm[38], reads[1], back])
     }
 
     @Test("of transactions it shows the last state that is certain, and what was added since")
@@ -92,8 +94,8 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
                 1, at: 500, .getSeveral(keys: [0, 1, 2]),
                 .array(["\(-balance)", "\(balance)", "1"].map { .bulk(.ascii($0)) }))
         }
-        #expect(shown(.transactions, moves + [other, read(100)]) == nil)
-        #expect(shown(.transactions, moves + [other, read(95)]) == [moves[19], read(95)])
+        expectNil(shown(.transactions, moves + [other, read(100)]))
+        expect(shown(.transactions, moves + [other, read(95)]), equals: [moves[19], read(95)])
     }
 
     @Test("of a counter that went back it shows the last count that everybody knew of")
@@ -103,7 +105,7 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
         }
         let read = get(0, at: 205, "20")
         let late = get(1, at: 500, "19")
-        #expect(shown(.counter, counts + [read, late]) == [read, late])
+        expect(shown(.counter, counts + [read, late]), equals: [read, late])
     }
 
     @Test("of two holders of a lock it shows how each got it")
@@ -124,9 +126,9 @@ private func shown(_ kind: PartitionKind, _ history: [HistoryEntry]) -> [History
                 release(4 * number, at: 100 * number + 50),
             ]
         }
-        #expect(shown(.lock, history) == nil)
+        expectNil(shown(.lock, history))
         let both = [acquire(40, at: 1_000, 10), acquire(44, at: 1_010, 11)]
-        #expect(shown(.lock, history + both + [release(40, at: 1_020)]) == both)
+        expect(shown(.lock, history + both + [release(40, at: 1_020)]), equals: both)
     }
 }
 
@@ -229,13 +231,13 @@ private struct SequentialServer {
             var generator = SeededGenerator(seed: seed)
             let kind = Self.kinds[Int(seed) % Self.kinds.count]
             var history = history(of: kind, &generator)
-            #expect(shown(kind, history) == nil)
+            expectNil(shown(kind, history))
             guard let spoilt = spoil(&history), let shown = shown(kind, history) else { continue }
             wrongCount += 1
             // Without it all is right: so only it can prove something.
-            #expect(shown.contains(history[spoilt]))
+            expect(shown.contains(history[spoilt]))
         }
-        #expect(wrongCount > 15)
+        expect(wrongCount, above: 15)
     }
 
     /// Has a read show what it has shown earlier, as of a server that has lost something.

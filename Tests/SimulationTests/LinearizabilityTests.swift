@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -45,34 +46,35 @@ private let get = Operation.get(key: 0)
             entry(0, 1, 5, set("a"), ok), entry(0, 1, 9, get, .null, after: 0),
             entry(0, 1, nil, delete, nil, after: 1),
         ]
-        #expect(isImpossible(pipeline))
-        #expect(judge(pipeline + [entry(1, 2, nil, delete, nil)]) == .linearizable)
+        expect(isImpossible(pipeline))
+        expect(judge(pipeline + [entry(1, 2, nil, delete, nil)]), equals: .linearizable)
     }
 
     @Test("an empty history and one of unknown outcomes are linearizable")
     func trivial() {
-        #expect(judge([]) == .linearizable)
-        #expect(
-            judge([entry(0, 1, nil, set("a"), nil), entry(1, 2, nil, get, nil)]) == .linearizable)
+        expect(judge([]), equals: .linearizable)
+        expect(
+            judge([entry(0, 1, nil, set("a"), nil), entry(1, 2, nil, get, nil)]),
+            equals: .linearizable)
     }
 
     @Test("a read sees the last write")
     func sequential() {
         let write = entry(0, 1, 2, set("a"), ok)
-        #expect(judge([write, entry(1, 3, 4, get, bulk("a"))]) == .linearizable)
-        #expect(isImpossible([write, entry(1, 3, 4, get, .null)]))
-        #expect(isImpossible([write, entry(1, 3, 4, get, bulk("b"))]))
+        expect(judge([write, entry(1, 3, 4, get, bulk("a"))]), equals: .linearizable)
+        expect(isImpossible([write, entry(1, 3, 4, get, .null)]))
+        expect(isImpossible([write, entry(1, 3, 4, get, bulk("b"))]))
     }
 
     @Test("a read at the same time as a write sees either, but not one after the other")
     func concurrent() {
         let first = entry(0, 1, 2, set("a"), ok)
         let second = entry(0, 3, 9, set("b"), ok)
-        #expect(
+        expect(
             judge([
                 first, second, entry(1, 4, 5, get, bulk("a")), entry(2, 6, 7, get, bulk("b")),
-            ]) == .linearizable)
-        #expect(
+            ]), equals: .linearizable)
+        expect(
             isImpossible([
                 first, second, entry(1, 4, 5, get, bulk("b")), entry(2, 6, 7, get, bulk("a")),
             ]))
@@ -80,7 +82,7 @@ private let get = Operation.get(key: 0)
 
     @Test("a stale read of another client is found")
     func stale() {
-        #expect(
+        expect(
             isImpossible([
                 entry(0, 1, 2, set("a"), ok), entry(0, 3, 4, set("b"), ok),
                 entry(1, 5, 6, get, bulk("a")),
@@ -93,48 +95,48 @@ private let get = Operation.get(key: 0)
         for round in 0..<10 {
             history.append(entry(0, 10 * round + 10, 10 * round + 12, set("w\(round)"), ok))
         }
-        #expect(judge(history + [entry(1, 999, 1_000, get, bulk("w9"))]) == .linearizable)
-        #expect(isImpossible(history + [entry(1, 999, 1_000, get, bulk("w8"))]))
+        expect(judge(history + [entry(1, 999, 1_000, get, bulk("w9"))]), equals: .linearizable)
+        expect(isImpossible(history + [entry(1, 999, 1_000, get, bulk("w8"))]))
     }
 
     @Test("a write of unknown outcome may take effect late or never, but not before it was sent")
     func unknown() {
         let known = entry(0, 1, 2, set("a"), ok)
         let unknown = entry(1, 10, nil, set("b"), nil)
-        #expect(judge([known, unknown, entry(2, 20, 21, get, bulk("a"))]) == .linearizable)
-        #expect(judge([known, unknown, entry(2, 20, 21, get, bulk("b"))]) == .linearizable)
-        #expect(
+        expect(judge([known, unknown, entry(2, 20, 21, get, bulk("a"))]), equals: .linearizable)
+        expect(judge([known, unknown, entry(2, 20, 21, get, bulk("b"))]), equals: .linearizable)
+        expect(
             judge([
                 known, unknown, entry(2, 20, 21, get, bulk("a")), entry(2, 30, 31, get, bulk("b")),
-            ]) == .linearizable)
-        #expect(
+            ]), equals: .linearizable)
+        expect(
             isImpossible([
                 known, unknown, entry(2, 20, 21, get, bulk("b")), entry(2, 30, 31, get, bulk("a")),
             ]))
-        #expect(isImpossible([known, unknown, entry(2, 5, 6, get, bulk("b"))]))
+        expect(isImpossible([known, unknown, entry(2, 5, 6, get, bulk("b"))]))
     }
 
     @Test("a refused write that shows is found")
     func refused() {
         let refused = entry(1, 10, 11, set("b"), nil, isRefused: true)
         let known = entry(0, 1, 2, set("a"), ok)
-        #expect(judge([known, refused, entry(2, 20, 21, get, bulk("a"))]) == .linearizable)
-        #expect(isImpossible([known, refused, entry(2, 20, 21, get, bulk("b"))]))
+        expect(judge([known, refused, entry(2, 20, 21, get, bulk("a"))]), equals: .linearizable)
+        expect(isImpossible([known, refused, entry(2, 20, 21, get, bulk("b"))]))
     }
 
     @Test("SET NX, GETDEL and APPEND")
     func otherWrites() {
         let nx = Operation.setIfMissing(key: 0, value: .ascii("x"))
-        #expect(
+        expect(
             judge([
                 entry(0, 1, 2, nx, ok), entry(0, 3, 4, nx, .null),
                 entry(0, 5, 6, .append(key: 0, value: .ascii("yz")), .integer(3)),
                 entry(0, 7, 8, .getAndDelete(key: 0), bulk("xyz")),
                 entry(0, 9, 10, .getAndDelete(key: 0), .null), entry(0, 11, 12, nx, ok),
-            ]) == .linearizable)
-        #expect(isImpossible([entry(0, 1, 2, nx, ok), entry(0, 3, 4, nx, ok)]))
-        #expect(isImpossible([entry(0, 1, 2, nx, .null)]))
-        #expect(
+            ]), equals: .linearizable)
+        expect(isImpossible([entry(0, 1, 2, nx, ok), entry(0, 3, 4, nx, ok)]))
+        expect(isImpossible([entry(0, 1, 2, nx, .null)]))
+        expect(
             isImpossible([
                 entry(0, 1, 2, set("a"), ok), entry(0, 3, 4, .getAndDelete(key: 0), bulk("a")),
                 entry(1, 5, 6, .getAndDelete(key: 0), bulk("a")),
@@ -153,27 +155,27 @@ private let get = Operation.get(key: 0)
                 entry(0, 1, 10, get, second, after: 2),
             ]
         }
-        #expect(judge(pipeline(bulk("1"), bulk("2"))) == .linearizable)
-        #expect(isImpossible(pipeline(.null, bulk("2"))), "a read before its own write")
-        #expect(isImpossible(pipeline(bulk("2"), bulk("2"))), "a read after a later write")
-        #expect(isImpossible(pipeline(bulk("1"), bulk("1"))))
+        expect(judge(pipeline(bulk("1"), bulk("2"))), equals: .linearizable)
+        expect(isImpossible(pipeline(.null, bulk("2"))), "a read before its own write")
+        expect(isImpossible(pipeline(bulk("2"), bulk("2"))), "a read after a later write")
+        expect(isImpossible(pipeline(bulk("1"), bulk("1"))))
     }
 
     @Test("without the order the same replies would do")
     func unordered() {
-        #expect(
+        expect(
             judge([
                 entry(0, 1, 10, set("1"), ok), entry(1, 1, 10, get, .null),
-            ]) == .linearizable)
+            ]), equals: .linearizable)
     }
 
     @Test("a command behind one of unknown outcome is bound by it no more")
     func unknownPredecessor() {
-        #expect(
+        expect(
             judge([
                 entry(0, 1, nil, set("1"), nil), entry(0, 1, 10, get, .null, after: 0),
                 entry(1, 20, 21, get, bulk("1")),
-            ]) == .linearizable)
+            ]), equals: .linearizable)
     }
 }
 
@@ -182,16 +184,16 @@ private let get = Operation.get(key: 0)
 
     @Test("every increment counts once")
     func counts() {
-        #expect(
+        expect(
             judge([
                 entry(0, 1, 9, increment, .integer(2)), entry(1, 1, 9, increment, .integer(1)),
                 entry(2, 1, 9, .incrementBy(key: 0, amount: -5), .integer(-3)),
-            ]) == .linearizable)
-        #expect(
+            ]), equals: .linearizable)
+        expect(
             isImpossible([
                 entry(0, 1, 9, increment, .integer(1)), entry(1, 1, 9, increment, .integer(1)),
             ]))
-        #expect(
+        expect(
             isImpossible([
                 entry(0, 1, 2, increment, .integer(1)), entry(0, 3, 4, increment, .integer(3)),
             ]))
@@ -200,9 +202,9 @@ private let get = Operation.get(key: 0)
     @Test("an increment of unknown outcome counts once or not at all, not twice")
     func unknown() {
         let unknown = entry(0, 1, nil, increment, nil)
-        #expect(judge([unknown, entry(1, 5, 6, increment, .integer(1))]) == .linearizable)
-        #expect(judge([unknown, entry(1, 5, 6, increment, .integer(2))]) == .linearizable)
-        #expect(isImpossible([unknown, entry(1, 5, 6, increment, .integer(3))]))
+        expect(judge([unknown, entry(1, 5, 6, increment, .integer(1))]), equals: .linearizable)
+        expect(judge([unknown, entry(1, 5, 6, increment, .integer(2))]), equals: .linearizable)
+        expect(isImpossible([unknown, entry(1, 5, 6, increment, .integer(3))]))
     }
 
     @Test("transactions under ONCE that nobody saw answered aren't tried in every order")
@@ -210,8 +212,8 @@ private let get = Operation.get(key: 0)
         let history = (0..<11).map {
             entry($0, $0, nil, .once(number: $0, [.incrementBy(key: 0, amount: 1 << $0)]), nil)
         }
-        #expect(judge(history + [entry(11, 50, 51, get, bulk("1365"))]) == .linearizable)
-        #expect(isImpossible(history + [entry(11, 50, 51, get, bulk("2048"))]))
+        expect(judge(history + [entry(11, 50, 51, get, bulk("1365"))]), equals: .linearizable)
+        expect(isImpossible(history + [entry(11, 50, 51, get, bulk("2048"))]))
     }
 
     @Test("many writes that a power cut may have undone are tried as their clients saw them")
@@ -223,16 +225,17 @@ private let get = Operation.get(key: 0)
         }
         for index in history.indices { history[index].revoke() }
         history.append(entry(0, 60, 61, get, bulk("ponmlkjihgfe")))
-        #expect(judge(history) == .linearizable)
+        expect(judge(history), equals: .linearizable)
     }
 
     @Test("a repeated transaction under ONCE counts once, from its first attempt on")
     func repeatedOnce() {
         let once = Operation.once(number: 1, [increment])
         let start = [entry(0, 1, nil, once, nil), entry(1, 2, 3, get, bulk("1"))]
-        #expect(judge(start + [entry(0, 5, 6, once, .array([ok, .integer(1)]))]) == .linearizable)
-        #expect(isImpossible(start + [entry(0, 5, 6, once, .array([ok, .integer(2)]))]))
-        #expect(
+        expect(
+            judge(start + [entry(0, 5, 6, once, .array([ok, .integer(1)]))]), equals: .linearizable)
+        expect(isImpossible(start + [entry(0, 5, 6, once, .array([ok, .integer(2)]))]))
+        expect(
             isImpossible(start + [entry(0, 5, nil, once, nil), entry(1, 8, 9, get, bulk("2"))]))
     }
 
@@ -247,9 +250,9 @@ private let get = Operation.get(key: 0)
                 entry(
                     30, 100 + 2 * round, 101 + 2 * round, increment, .integer(Int64(10 + round))))
         }
-        #expect(judge(history) == .linearizable)
+        expect(judge(history), equals: .linearizable)
         history.append(entry(31, 500, 501, get, bulk("99")))
-        #expect(isImpossible(history))
+        expect(isImpossible(history))
     }
 }
 
@@ -261,7 +264,7 @@ private let get = Operation.get(key: 0)
 
     @Test("fields are set, counted and removed")
     func fields() {
-        #expect(
+        expect(
             judge([
                 entry(0, 1, 2, set("a", "1"), .integer(1)),
                 entry(0, 3, 4, set("a", "2"), .integer(0)),
@@ -275,7 +278,7 @@ private let get = Operation.get(key: 0)
                 entry(0, 13, 14, .hashGet(key: 0, field: UInt8(ascii: "b")), .null),
                 entry(0, 15, 16, .hashDelete(key: 0, field: UInt8(ascii: "a")), .integer(1)),
                 entry(0, 17, 18, .exists(keys: [0]), .integer(0)),
-            ]) == .linearizable)
+            ]), equals: .linearizable)
     }
 
     @Test("a hash that shows half of what was written is found")
@@ -283,8 +286,8 @@ private let get = Operation.get(key: 0)
         let history = [
             entry(0, 1, 2, set("a", "1"), .integer(1)), entry(0, 3, 4, set("b", "2"), .integer(1)),
         ]
-        #expect(isImpossible(history + [entry(1, 5, 6, getAll, .array([bulk("b"), bulk("2")]))]))
-        #expect(
+        expect(isImpossible(history + [entry(1, 5, 6, getAll, .array([bulk("b"), bulk("2")]))]))
+        expect(
             isImpossible(
                 history + [
                     entry(
@@ -297,8 +300,8 @@ private let get = Operation.get(key: 0)
         let wrong = Reply.error(
             .ascii("WRONGTYPE Operation against a key holding the wrong kind of value"))
         let hash = entry(0, 1, 2, set("a", "1"), .integer(1))
-        #expect(judge([hash, entry(0, 3, 4, get, wrong)]) == .linearizable)
-        #expect(isImpossible([hash, entry(0, 3, 4, get, .null)]))
+        expect(judge([hash, entry(0, 3, 4, get, wrong)]), equals: .linearizable)
+        expect(isImpossible([hash, entry(0, 3, 4, get, .null)]))
     }
 }
 
@@ -311,10 +314,10 @@ private let get = Operation.get(key: 0)
     @Test("a key may not be gone before its time")
     func early() {
         let history = [entry(0, 0, 10, setFor(1_000), ok)]
-        #expect(isImpossible(history + [entry(1, 900, 980, get, .null)]))
-        #expect(judge(history + [entry(1, 900, 980, get, bulk("a"))]) == .linearizable)
+        expect(isImpossible(history + [entry(1, 900, 980, get, .null)]))
+        expect(judge(history + [entry(1, 900, 980, get, bulk("a"))]), equals: .linearizable)
         // One percent and five milliseconds may be missing.
-        #expect(judge(history + [entry(1, 900, 986, get, .null)]) == .linearizable)
+        expect(judge(history + [entry(1, 900, 986, get, .null)]), equals: .linearizable)
     }
 
     @Test("a key may last longer, but is not back once seen gone")
@@ -323,13 +326,13 @@ private let get = Operation.get(key: 0)
             entry(0, 0, 10, setFor(1_000), ok), entry(1, 1_500, 1_501, get, bulk("a")),
             entry(1, 2_000, 2_001, get, .null),
         ]
-        #expect(judge(history) == .linearizable)
-        #expect(isImpossible(history + [entry(2, 2_100, 2_101, get, bulk("a"))]))
-        #expect(
+        expect(judge(history), equals: .linearizable)
+        expect(isImpossible(history + [entry(2, 2_100, 2_101, get, bulk("a"))]))
+        expect(
             judge(
                 history + [
                     entry(2, 2_100, 2_101, set("a"), ok), entry(2, 2_200, 2_201, get, bulk("a")),
-                ]) == .linearizable)
+                ]), equals: .linearizable)
     }
 
     @Test("a lock is granted again only after its time")
@@ -338,10 +341,10 @@ private let get = Operation.get(key: 0)
             .setExpiringIfMissing(key: 0, value: .ascii(value), milliseconds: 500)
         }
         let held = entry(0, 0, 5, lock("x"), ok)
-        #expect(isImpossible([held, entry(1, 300, 310, lock("y"), ok)]))
-        #expect(judge([held, entry(1, 300, 310, lock("y"), .null)]) == .linearizable)
-        #expect(judge([held, entry(1, 480, 500, lock("y"), ok)]) == .linearizable)
-        #expect(
+        expect(isImpossible([held, entry(1, 300, 310, lock("y"), ok)]))
+        expect(judge([held, entry(1, 300, 310, lock("y"), .null)]), equals: .linearizable)
+        expect(judge([held, entry(1, 480, 500, lock("y"), ok)]), equals: .linearizable)
+        expect(
             isImpossible([
                 held, entry(1, 480, 500, lock("y"), ok), entry(2, 600, 601, lock("z"), ok),
             ]), "the second lock has its own time")
@@ -356,7 +359,7 @@ private let get = Operation.get(key: 0)
             entry(0, 0, 5, lock("x"), ok), entry(1, 490, nil, lock("y"), nil),
         ]
         for seen in [bulk("x"), bulk("y"), .null] {
-            #expect(judge(history + [entry(2, 520, 521, get, seen)]) == .linearizable)
+            expect(judge(history + [entry(2, 520, 521, get, seen)]), equals: .linearizable)
         }
     }
 
@@ -364,23 +367,23 @@ private let get = Operation.get(key: 0)
     func changes() {
         let history = [entry(0, 0, 1, setFor(100), ok)]
         let extended = entry(0, 2, 3, .expire(key: 0, milliseconds: 2_000), .integer(1))
-        #expect(isImpossible(history + [extended, entry(1, 1_000, 1_001, get, .null)]))
+        expect(isImpossible(history + [extended, entry(1, 1_000, 1_001, get, .null)]))
         let kept = entry(0, 2, 3, .persist(key: 0), .integer(1))
-        #expect(isImpossible(history + [kept, entry(1, 90_000, 90_001, get, .null)]))
-        #expect(
-            judge(history + [kept, entry(1, 5, 6, ttl, .integer(-1))]) == .linearizable)
-        #expect(
-            judge([entry(0, 0, 1, .persist(key: 0), .integer(0))]) == .linearizable)
+        expect(isImpossible(history + [kept, entry(1, 90_000, 90_001, get, .null)]))
+        expect(
+            judge(history + [kept, entry(1, 5, 6, ttl, .integer(-1))]), equals: .linearizable)
+        expect(
+            judge([entry(0, 0, 1, .persist(key: 0), .integer(0))]), equals: .linearizable)
     }
 
     @Test("PTTL must not show less than the bound allows, and what it shows is kept")
     func remaining() {
         let history = [entry(0, 0, 10, setFor(1_000), ok)]
-        #expect(judge(history + [entry(1, 400, 401, ttl, .integer(600))]) == .linearizable)
-        #expect(judge(history + [entry(1, 400, 401, ttl, .integer(950))]) == .linearizable)
-        #expect(isImpossible(history + [entry(1, 400, 401, ttl, .integer(550))]))
-        #expect(isImpossible(history + [entry(1, 400, 401, ttl, .integer(-2))]))
-        #expect(
+        expect(judge(history + [entry(1, 400, 401, ttl, .integer(600))]), equals: .linearizable)
+        expect(judge(history + [entry(1, 400, 401, ttl, .integer(950))]), equals: .linearizable)
+        expect(isImpossible(history + [entry(1, 400, 401, ttl, .integer(550))]))
+        expect(isImpossible(history + [entry(1, 400, 401, ttl, .integer(-2))]))
+        expect(
             isImpossible(
                 history + [
                     entry(1, 400, 401, ttl, .integer(950)), entry(1, 1_000, 1_001, get, .null),
@@ -394,9 +397,9 @@ private let get = Operation.get(key: 0)
         let checker = LinearizabilityChecker(model: SequentialModel(expiryBound: bound))
         let history = [entry(0, 0, 10, setFor(1_000), ok)]
         let gone = history + [entry(1, 350, 360, get, .null)]
-        #expect(checker.judge(gone, from: PartitionState(keyCount: 1)) == .linearizable)
+        expect(checker.judge(gone, from: PartitionState(keyCount: 1)), equals: .linearizable)
         let early = history + [entry(1, 250, 260, get, .null)]
-        #expect(checker.judge(early, from: PartitionState(keyCount: 1)) != .linearizable)
+        expect(checker.judge(early, from: PartitionState(keyCount: 1)), differsFrom: .linearizable)
     }
 }
 
@@ -409,21 +412,21 @@ private let get = Operation.get(key: 0)
             entry(0, 3, 9, .setSeveral(keys: all, value: .ascii("2")), ok),
         ]
         let read = Operation.getSeveral(keys: all)
-        #expect(
+        expect(
             judge(
                 history + [entry(1, 4, 5, read, .array([bulk("2"), bulk("2"), bulk("2")]))],
-                keyCount: 3) == .linearizable)
-        #expect(
+                keyCount: 3), equals: .linearizable)
+        expect(
             isImpossible(
                 history + [entry(1, 4, 5, read, .array([bulk("2"), bulk("1"), bulk("2")]))],
                 keyCount: 3))
-        #expect(
+        expect(
             judge(
                 history + [
                     entry(1, 10, 11, .delete(keys: [0, 2]), .integer(2)),
                     entry(1, 12, 13, .exists(keys: all), .integer(1)),
                     entry(1, 14, 15, read, .array([.null, bulk("2"), .null])),
-                ], keyCount: 3) == .linearizable)
+                ], keyCount: 3), equals: .linearizable)
     }
 }
 
@@ -444,11 +447,11 @@ private let get = Operation.get(key: 0)
             ] {
                 for read in [both, .getSeveral(keys: [0, 1])] {
                     let history = [first, entry(1, 2, 8, read, seen)]
-                    #expect(isImpossible(history, keyCount: 2) == !isPossible)
+                    expect(isImpossible(history, keyCount: 2), equals: !isPossible)
                 }
             }
         }
-        #expect(isImpossible([entry(0, 1, 2, transfer, .array([.integer(-5)]))], keyCount: 2))
+        expect(isImpossible([entry(0, 1, 2, transfer, .array([.integer(-5)]))], keyCount: 2))
     }
 
     @Test("two clients can't both replace the same value")
@@ -462,12 +465,14 @@ private let get = Operation.get(key: 0)
         }
         let done = Reply.array([ok])
         let read = entry(0, 1, 2, .getWatched(key: 0), .null)
-        #expect(
-            judge([read, replace(0, nil, "1", done), replace(1, nil, "1", .null)]) == .linearizable)
-        #expect(isImpossible([read, replace(0, nil, "1", done), replace(1, nil, "1", done)]))
-        #expect(judge([replace(0, nil, "1", done), replace(1, "1", "2", done)]) == .linearizable)
+        expect(
+            judge([read, replace(0, nil, "1", done), replace(1, nil, "1", .null)]),
+            equals: .linearizable)
+        expect(isImpossible([read, replace(0, nil, "1", done), replace(1, nil, "1", done)]))
+        expect(
+            judge([replace(0, nil, "1", done), replace(1, "1", "2", done)]), equals: .linearizable)
         let refused = [replace(0, nil, "1", .null), entry(0, 10, 11, get, .null)]
-        #expect(judge(refused) == .linearizable)
+        expect(judge(refused), equals: .linearizable)
     }
 }
 
@@ -503,10 +508,10 @@ private let get = Operation.get(key: 0)
             state = after
             partition.history.append(attempt)
         }
-        #expect(partition.history.contains { $0.isKnown })
+        expect(partition.history.contains { $0.isKnown })
         let verdict = LinearizabilityChecker(model: model).judge(
             partition.history, from: PartitionState(keyCount: partition.names.count))
-        #expect(verdict == .linearizable)
+        expect(verdict, equals: .linearizable)
     }
 
     @Test("many different writes of unknown outcome are judged quickly")
@@ -516,14 +521,14 @@ private let get = Operation.get(key: 0)
         for (round, seen) in [28, 4, 13, 1, 22].enumerated() {
             history.append(entry(40, 100 + 9 * round, 104 + 9 * round, get, bulk("\(seen)")))
         }
-        #expect(judge(history) == .linearizable)
-        #expect(isImpossible(history + [entry(40, 500, 504, get, bulk("28"))]))
+        expect(judge(history), equals: .linearizable)
+        expect(isImpossible(history + [entry(40, 500, 504, get, bulk("28"))]))
         for client in 50..<62 {
             let append = Operation.append(key: 0, value: .ascii("+\(client)"))
             history.append(entry(client, client, nil, append, nil))
         }
         history.append(entry(40, 500, 504, get, bulk("22+57+51+60")))
-        #expect(judge(history) == .linearizable)
+        expect(judge(history), equals: .linearizable)
     }
 
     @Test("says where it got stuck")
@@ -532,7 +537,7 @@ private let get = Operation.get(key: 0)
             entry(0, 1, 2, set("a"), ok), entry(1, 3, 4, get, bulk("a")),
             entry(1, 5, 6, get, bulk("zz")),
         ]
-        #expect(judge(history) == .impossible(placedCount: 2, blocked: [2]))
+        expect(judge(history), equals: .impossible(placedCount: 2, blocked: [2]))
     }
 
     @Test("gives up rather than run for ever")
@@ -544,7 +549,7 @@ private let get = Operation.get(key: 0)
         for client in 0..<12 { history.append(entry(client, 1, 100, set("\(client)"), ok)) }
         history.append(entry(20, 200, 201, get, bulk("nothing wrote this")))
         let verdict = checker.judge(history, from: PartitionState(keyCount: 1))
-        #expect(verdict == .undecided(stepCount: 11))
+        expect(verdict, equals: .undecided(stepCount: 11))
     }
 }
 

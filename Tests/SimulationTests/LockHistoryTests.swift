@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -34,38 +35,38 @@ private func fault(_ history: [HistoryEntry]) -> String? {
 @Suite struct LockHistoryTests {
     @Test("only as many may hold a lock as each of them allows")
     func crowd() {
-        #expect(fault([acquire(4, 1, 2, 7), acquire(8, 3, 4, 8)]) != nil)
-        #expect(fault([acquire(1, 1, 2, 7), acquire(5, 3, 4, 8)]) == nil)
-        #expect(fault([acquire(1, 1, 2, 7), acquire(4, 3, 4, 8)]) != nil)
-        #expect(fault([acquire(1, 1, 2, 7), acquire(5, 3, 4, 8), acquire(9, 5, 6, 9)]) != nil)
+        expect(fault([acquire(4, 1, 2, 7), acquire(8, 3, 4, 8)]) != nil)
+        expectNil(fault([acquire(1, 1, 2, 7), acquire(5, 3, 4, 8)]))
+        expect(fault([acquire(1, 1, 2, 7), acquire(4, 3, 4, 8)]) != nil)
+        expect(fault([acquire(1, 1, 2, 7), acquire(5, 3, 4, 8), acquire(9, 5, 6, 9)]) != nil)
     }
 
     @Test("a lock is free again when it may have been given back, or its time may be over")
     func ends() {
         let first = acquire(4, 1, 2, 7)
-        #expect(fault([first, release(4, 10, nil, nil), acquire(8, 3, 11, 8)]) == nil)
-        #expect(fault([first, release(4, 10, 12, 0), acquire(8, 3, 11, 8)]) != nil)
-        #expect(fault([first, acquire(8, 500, 985, 8)]) != nil)
-        #expect(fault([first, acquire(8, 500, 990, 8)]) == nil)
+        expectNil(fault([first, release(4, 10, nil, nil), acquire(8, 3, 11, 8)]))
+        expect(fault([first, release(4, 10, 12, 0), acquire(8, 3, 11, 8)]) != nil)
+        expect(fault([first, acquire(8, 500, 985, 8)]) != nil)
+        expectNil(fault([first, acquire(8, 500, 990, 8)]))
         let renewal = entry(900, 901, .renew(owner: 4, milliseconds: 1000), .integer(1))
-        #expect(fault([first, renewal, acquire(8, 500, 990, 8)]) != nil)
+        expect(fault([first, renewal, acquire(8, 500, 990, 8)]) != nil)
     }
 
     @Test("tokens grow, and are not given twice")
     func tokens() {
         let first = [acquire(4, 1, 2, 7), release(4, 3, 4, 1)]
-        #expect(fault(first + [acquire(8, 5, 6, 6)]) != nil)
-        #expect(fault(first + [acquire(8, 5, 6, 7)]) != nil)
+        expect(fault(first + [acquire(8, 5, 6, 6)]) != nil)
+        expect(fault(first + [acquire(8, 5, 6, 7)]) != nil)
         // It may have had its token before.
-        #expect(fault([acquire(8, 0, nil, nil)] + first + [acquire(8, 5, 6, 6)]) == nil)
+        expectNil(fault([acquire(8, 0, nil, nil)] + first + [acquire(8, 5, 6, 6)]))
     }
 
     @Test("a holder is not told that it has lost the lock")
     func replies() {
         let first = acquire(4, 1, 2, 7)
-        #expect(fault([first, release(4, 10, 12, 0)]) != nil)
-        #expect(fault([first, acquire(4, 10, 12, 0)]) != nil)
-        #expect(fault([first, entry(10, 12, .info, .array([]))]) != nil)
-        #expect(fault([first, release(4, 10, 12, 1), release(4, 13, 14, 0)]) == nil)
+        expect(fault([first, release(4, 10, 12, 0)]) != nil)
+        expect(fault([first, acquire(4, 10, 12, 0)]) != nil)
+        expect(fault([first, entry(10, 12, .info, .array([]))]) != nil)
+        expectNil(fault([first, release(4, 10, 12, 1), release(4, 13, 14, 0)]))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -42,10 +43,10 @@ import Testing
         var history = MajorityHistory()
         vote(&history, 2, term: 3)
         var other = history
-        #expect(other.leads(leader(three)) != nil)
+        expect(other.leads(leader(three)) != nil)
         vote(&history, 3)
-        #expect(history.leads(leader(three)) == nil)
-        #expect(history.jointElectionCount == 0)
+        expectNil(history.leads(leader(three)))
+        expect(history.jointElectionCount, equals: 0)
     }
 
     @Test("under a joint configuration it needs a majority of both halves")
@@ -55,10 +56,10 @@ import Testing
         vote(&history, 2)
         vote(&history, 3)
         var other = history
-        #expect(other.leads(leader(joint)) != nil)
+        expect(other.leads(leader(joint)) != nil)
         vote(&history, 5)
-        #expect(history.leads(leader(joint)) == nil)
-        #expect(history.jointElectionCount == 1)
+        expectNil(history.leads(leader(joint)))
+        expect(history.jointElectionCount, equals: 1)
     }
 
     @Test("a vote of one that may have forgotten something counts only if all agree")
@@ -67,14 +68,14 @@ import Testing
         var history = MajorityHistory()
         vote(&history, 2, isAmnesiac: true)
         var other = history
-        #expect(other.leads(leader(three)) != nil)
+        expect(other.leads(leader(three)) != nil)
         vote(&history, 3)
         other = history
-        #expect(other.leads(leader(three)) == nil)
-        #expect(history.leads(leader(three, isAmnesiac: true)) == nil)
+        expectNil(other.leads(leader(three)))
+        expectNil(history.leads(leader(three, isAmnesiac: true)))
         var own = MajorityHistory()
         vote(&own, 2)
-        #expect(own.leads(leader(three, isAmnesiac: true)) != nil)
+        expect(own.leads(leader(three, isAmnesiac: true)) != nil)
     }
 
     @Test("a commit needs acknowledgements of its own term from a majority of both halves")
@@ -82,18 +83,18 @@ import Testing
         let joint = Configuration(voters: members([1, 2, 3]), outgoing: members([1, 4, 5]))
         var history = MajorityHistory()
         for voter: UInt64 in [2, 4] { vote(&history, voter) }
-        #expect(history.leads(leader(joint)) == nil)
+        expectNil(history.leads(leader(joint)))
         acknowledge(&history, 2, 7)
         acknowledge(&history, 4, 7, term: 3)
         acknowledge(&history, 5, 6)
         var other = history
-        #expect(other.leads(leader(joint, commit: 7)) != nil)
+        expect(other.leads(leader(joint, commit: 7)) != nil)
         other = history
-        #expect(other.leads(leader(joint, commit: 6, durable: 5)) != nil)
-        #expect(history.leads(leader(joint, commit: 6)) == nil)
+        expect(other.leads(leader(joint, commit: 6, durable: 5)) != nil)
+        expectNil(history.leads(leader(joint, commit: 6)))
         acknowledge(&history, 5, 7)
-        #expect(history.leads(leader(joint, commit: 7)) == nil)
-        #expect(history.jointCommitCount == 2)
+        expectNil(history.leads(leader(joint, commit: 7)))
+        expect(history.jointCommitCount, equals: 2)
     }
 
     @Test("a joint configuration is left only once both halves have it")
@@ -103,12 +104,12 @@ import Testing
         let three = Configuration(voters: members([1, 2, 3]))
         var history = MajorityHistory()
         vote(&history, 2)
-        #expect(history.leads(leader(two)) == nil)
-        #expect(history.leads(leader(joint, at: 5)) == nil)
+        expectNil(history.leads(leader(two)))
+        expectNil(history.leads(leader(joint, at: 5)))
         acknowledge(&history, 3, 5)
         var other = history
-        #expect(other.leads(leader(three, at: 6, commit: 5)) != nil)
+        expect(other.leads(leader(three, at: 6, commit: 5)) != nil)
         acknowledge(&history, 2, 5)
-        #expect(history.leads(leader(three, at: 6, commit: 5)) == nil)
+        expectNil(history.leads(leader(three, at: 6, commit: 5)))
     }
 }

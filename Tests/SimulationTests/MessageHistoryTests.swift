@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -35,7 +36,7 @@ private func subscriber(
             (4_000, 1, 15_000), (13_000, 1, 16_000),
         ])
     func deadline(done: Int, node: Int, expected: Int) {
-        #expect(bound.deadline(after: time(done), on: node) == time(expected))
+        expect(bound.deadline(after: time(done), on: node), equals: time(expected))
     }
 }
 
@@ -72,48 +73,48 @@ private func subscriber(
             publications: [message(10, 20, by: 1, key: key)],
             subscribers: [subscriber([0], from: 500)], bound: bound, settledAt: .seconds(20)
         ).withoutRelays(in: [time(lossBegins)...time(400)])
-        #expect((history.fault == nil) == (key != nil && lossBegins == 15))
+        expect((history.fault == nil), equals: (key != nil && lossBegins == 15))
     }
 
     @Test("a message comes once at most, if it was sent, and to its channel's subscribers")
     func atMostOnce() {
-        #expect(isRight(inTurn, subscriber([0, 1, 2])))
-        #expect(!isRight(unanswered, subscriber([0, 0])))
-        #expect(!isRight(inTurn, subscriber([3])))
-        #expect(!isRight(inTurn, subscriber([0], subject: "c1")))
-        #expect(!isRight([message(10, nil, by: 1, isDone: false)], subscriber([0])))
+        expect(isRight(inTurn, subscriber([0, 1, 2])))
+        expect(!isRight(unanswered, subscriber([0, 0])))
+        expect(!isRight(inTurn, subscriber([3])))
+        expect(!isRight(inTurn, subscriber([0], subject: "c1")))
+        expect(!isRight([message(10, nil, by: 1, isDone: false)], subscriber([0])))
     }
 
     @Test("all subscribers see one order, and none skips what another one got")
     func oneOrder() {
-        #expect(
+        expect(
             isRight(unanswered, subscriber([2, 0]), subscriber([0, 1]), subscriber([2, 0, 1])))
-        #expect(!isRight(unanswered, subscriber([0, 1]), subscriber([1, 0])))
-        #expect(!isRight(unanswered, subscriber([0, 1]), subscriber([1, 2]), subscriber([2, 0])))
-        #expect(!isRight(unanswered, subscriber([0, 1]), subscriber([0, 2])))
-        #expect(!isRight(unanswered, subscriber([1, 2]), subscriber([0, 2])))
+        expect(!isRight(unanswered, subscriber([0, 1]), subscriber([1, 0])))
+        expect(!isRight(unanswered, subscriber([0, 1]), subscriber([1, 2]), subscriber([2, 0])))
+        expect(!isRight(unanswered, subscriber([0, 1]), subscriber([0, 2])))
+        expect(!isRight(unanswered, subscriber([1, 2]), subscriber([0, 2])))
     }
 
     @Test("the order is that of the answers, and that of each connection")
     func publishersOrder() {
-        #expect(!isRight(inTurn, subscriber([1, 0])))
-        #expect(isRight([message(10, 20, by: 1), message(10, 20, by: 2)], subscriber([1, 0])))
-        #expect(!isRight([message(10, 20, by: 1), message(10, 20, by: 1)], subscriber([1, 0])))
+        expect(!isRight(inTurn, subscriber([1, 0])))
+        expect(isRight([message(10, 20, by: 1), message(10, 20, by: 2)], subscriber([1, 0])))
+        expect(!isRight([message(10, 20, by: 1), message(10, 20, by: 1)], subscriber([1, 0])))
         let first = message(10, 20, by: 1, key: "a")
-        #expect(!isRight([first, message(10, 20, by: 1, key: "a")], subscriber([1, 0])))
-        #expect(isRight([first, message(10, 20, by: 1, key: "b")], subscriber([1, 0])))
+        expect(!isRight([first, message(10, 20, by: 1, key: "a")], subscriber([1, 0])))
+        expect(isRight([first, message(10, 20, by: 1, key: "b")], subscriber([1, 0])))
     }
 
     @Test("what was answered is not skipped once a subscription has begun")
     func gap() {
-        #expect(!isRight(inTurn, subscriber([1, 2])))
-        #expect(isRight(inTurn, subscriber([1, 2], from: 15)))
-        #expect(!isRight(inTurn, subscriber([0, 2], from: 15)))
+        expect(!isRight(inTurn, subscriber([1, 2])))
+        expect(isRight(inTurn, subscriber([1, 2], from: 15)))
+        expect(!isRight(inTurn, subscriber([0, 2], from: 15)))
     }
 
     @Test("a message that was answered before SUBSCRIBE is not delivered") func stale() {
-        #expect(isRight(inTurn, subscriber([0, 1, 2], from: 15)))
-        #expect(!isRight(inTurn, subscriber([0, 1, 2], from: 25)))
+        expect(isRight(inTurn, subscriber([0, 1, 2], from: 15)))
+        expect(!isRight(inTurn, subscriber([0, 1, 2], from: 25)))
     }
 
     @Test(
@@ -124,26 +125,26 @@ private func subscriber(
         (drifting.driftPartsPerMillion, late.confirmed) = (partsPerMillion, time(1_025))
         let history = MessageHistory(
             publications: inTurn, subscribers: [late], bound: drifting, settledAt: .seconds(20))
-        #expect((history.fault == nil) == isAllowed)
+        expect((history.fault == nil), equals: isAllowed)
     }
 
     @Test("a transaction that gave up waiting for the home is owed only in the end")
     func lateReply() {
         let messages = [message(10, 6_000, by: 1, key: "a"), message(7_000, 7_010, by: 1)]
-        #expect(isRight(messages, subscriber([1], alive: 19_000)))
-        #expect(!isRight(messages, subscriber([1], alive: 30_000)))
-        #expect(!isRight([message(10, 6_000, by: 1), messages[1]], subscriber([1])))
+        expect(isRight(messages, subscriber([1], alive: 19_000)))
+        expect(!isRight(messages, subscriber([1], alive: 30_000)))
+        expect(!isRight([message(10, 6_000, by: 1), messages[1]], subscriber([1])))
     }
 
     @Test("who stays connected gets what was answered or committed")
     func completeness() {
-        #expect(isRight(inTurn, subscriber([0, 1], alive: 150)))
-        #expect(!isRight(inTurn, subscriber([0, 1], alive: 170)))
+        expect(isRight(inTurn, subscriber([0, 1], alive: 150)))
+        expect(!isRight(inTurn, subscriber([0, 1], alive: 170)))
         let nothing: [Int] = []
         let committed = message(10, nil, by: 1, key: "a", isDone: true)
-        #expect(isRight(unanswered, subscriber(nothing, alive: 30_000)))
-        #expect(isRight([committed], subscriber(nothing, alive: 19_000)))
-        #expect(!isRight([committed], subscriber(nothing, alive: 30_000)))
+        expect(isRight(unanswered, subscriber(nothing, alive: 30_000)))
+        expect(isRight([committed], subscriber(nothing, alive: 19_000)))
+        expect(!isRight([committed], subscriber(nothing, alive: 30_000)))
     }
 }
 
@@ -164,35 +165,35 @@ private func subscriber(
             ("abbac", false), ("abca", false), ("abacc", false),
         ])
     func run(heard: String, expected: Bool) {
-        #expect(isRight(subscriber(Array(heard))) == expected)
+        expect(isRight(subscriber(Array(heard))), equals: expected)
     }
 
     @Test("a subscription may begin with what was under way, but not with what was long over")
     func beginning() {
-        #expect(isRight(subscriber(Array("ac"), from: 250)))
-        #expect(isRight(subscriber(Array("bac"), from: 250)))
-        #expect(!isRight(subscriber(Array("abac"), from: 250)))
-        #expect(!isRight(subscriber(Array("c"), from: 250)))
-        #expect(isRight(subscriber(Array(""), from: 450, alive: 900)))
+        expect(isRight(subscriber(Array("ac"), from: 250)))
+        expect(isRight(subscriber(Array("bac"), from: 250)))
+        expect(!isRight(subscriber(Array("abac"), from: 250)))
+        expect(!isRight(subscriber(Array("c"), from: 250)))
+        expect(isRight(subscriber(Array(""), from: 450, alive: 900)))
     }
 
     @Test("an event comes after its write was sent, and in time")
     func times() {
-        #expect(!isRight(subscriber(Array("ab"), at: 150)))
-        #expect(isRight(subscriber(Array("aba"), alive: 500)))
-        #expect(!isRight(subscriber(Array("aba"), alive: 520)))
-        #expect(!isRight(subscriber(Array(""), alive: 220)))
+        expect(!isRight(subscriber(Array("ab"), at: 150)))
+        expect(isRight(subscriber(Array("aba"), alive: 500)))
+        expect(!isRight(subscriber(Array("aba"), alive: 520)))
+        expect(!isRight(subscriber(Array(""), alive: 220)))
     }
 
     @Test("on the cluster listener events may be missing, but nothing else")
     func partial() {
-        #expect(isRight(subscriber(Array("bc"), alive: 900, isPartial: true)))
-        #expect(!isRight(subscriber(Array("bb"), isPartial: true)))
-        #expect(!isRight(subscriber(Array("cb"), isPartial: true)))
+        expect(isRight(subscriber(Array("bc"), alive: 900, isPartial: true)))
+        expect(!isRight(subscriber(Array("bb"), isPartial: true)))
+        expect(!isRight(subscriber(Array("cb"), isPartial: true)))
     }
 
     @Test("nobody hears of other keys", arguments: ["c1", "d"])
-    func otherKeys(key: String) { #expect(!isRight(subscriber(["a"], subject: key))) }
+    func otherKeys(key: String) { expect(!isRight(subscriber(["a"], subject: key))) }
 }
 
 @Suite struct TrackingHistoryTests {
@@ -209,6 +210,6 @@ private func subscriber(
             usedAt: time(used))
         let history = TrackingHistory(
             sightings: [.init(key: key, version: version, time: time(seen))], copies: [copy])
-        #expect((history.fault(bound: bound) == nil) == expected)
+        expect((history.fault(bound: bound) == nil), equals: expected)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -14,14 +15,14 @@ import Testing
         var paths = paths()
         paths.cut(from: 0, to: 1)
         paths.cut(from: 0, to: 1)
-        #expect(!paths.isOpen(from: 0, to: 1))
-        #expect(paths.isOpen(from: 1, to: 0))
-        #expect(paths.datagramDelays(from: 0, to: 1).isEmpty)
-        #expect(paths.datagramDelays(from: 1, to: 0).count == 1)
+        expect(!paths.isOpen(from: 0, to: 1))
+        expect(paths.isOpen(from: 1, to: 0))
+        expect(paths.datagramDelays(from: 0, to: 1).isEmpty)
+        expect(paths.datagramDelays(from: 1, to: 0).count, equals: 1)
         paths.restore(from: 0, to: 1)
-        #expect(!paths.isOpen(from: 0, to: 1))
+        expect(!paths.isOpen(from: 0, to: 1))
         paths.restore(from: 0, to: 1)
-        #expect(paths.isOpen(from: 0, to: 1))
+        expect(paths.isOpen(from: 0, to: 1))
     }
 
     @Test("datagrams are lost and doubled as often as the weather says")
@@ -34,23 +35,23 @@ import Testing
             arrived += lossy.datagramDelays(from: 0, to: 1).count
             copies += doubling.datagramDelays(from: 0, to: 1).count
         }
-        #expect((3_350...3_650).contains(arrived))
-        #expect((6_850...7_150).contains(copies))
+        expect((3_350...3_650).contains(arrived))
+        expect((6_850...7_150).contains(copies))
     }
 
     @Test("datagrams overtake each other when delays vary")
     func reordering() {
         var paths = paths { $0.meanExtraDelay = .milliseconds(20) }
         let delays = (0..<50).flatMap { _ in paths.datagramDelays(from: 0, to: 1) }
-        #expect(delays != delays.sorted())
+        expect(delays, differsFrom: delays.sorted())
     }
 
     @Test("a lost segment of a stream comes later, not never")
     func retransmission() {
         var paths = paths { $0.lossPercent = 50 }
         let delays = (0..<300).map { _ in paths.streamDelay() }
-        #expect(delays.contains { $0 > .milliseconds(200) })
-        #expect(delays.contains { $0 < .milliseconds(10) })
+        expect(delays.contains { $0 > .milliseconds(200) })
+        expect(delays.contains { $0 < .milliseconds(10) })
     }
 }
 
@@ -115,8 +116,8 @@ import Testing
             wire.send(id, from: .acceptor, -payload)
         }
         wire.run(until: .seconds(60))
-        #expect(wire.received[1] == Array(0..<200))
-        #expect(wire.received[0] == (0..<200).map { -$0 })
+        expect(wire.received[1], equals: Array(0..<200))
+        expect(wire.received[0], equals: (0..<200).map { -$0 })
     }
 
     @Test("a short cut delays, and loses nothing")
@@ -127,11 +128,11 @@ import Testing
         wire.send(id, from: .initiator, 1)
         wire.send(id, from: .initiator, 2)
         wire.run(until: .milliseconds(500))
-        #expect(wire.received[1].isEmpty)
+        expect(wire.received[1].isEmpty)
         wire.paths.restore(from: 0, to: 1)
         wire.run(until: .seconds(2))
-        #expect(wire.received[1] == [1, 2])
-        #expect(wire.streams.isOpen(id))
+        expect(wire.received[1], equals: [1, 2])
+        expect(wire.streams.isOpen(id))
     }
 
     @Test("a long cut breaks the stream for both ends, even one way", arguments: [0, 1])
@@ -142,13 +143,13 @@ import Testing
         wire.send(id, from: .initiator, 1)
         wire.run(until: .seconds(8))
         // The data way is open in the second case, only its acknowledgements are cut.
-        #expect(wire.received[1] == (cutHost == 0 ? [] : [1]))
-        #expect(!wire.streams.isOpen(id))
-        #expect(wire.closed[0].count == 1 && wire.closed[1].count == 1)
+        expect(wire.received[1], equals: (cutHost == 0 ? [] : [1]))
+        expect(!wire.streams.isOpen(id))
+        expect(wire.closed[0].count == 1 && wire.closed[1].count == 1)
         wire.send(id, from: .initiator, 2)
         wire.paths.restore(from: cutHost, to: 1 - cutHost)
         wire.run(until: .seconds(20))
-        #expect(!wire.received[1].contains(2))
+        expect(!wire.received[1].contains(2))
     }
 
     @Test("a close arrives after what was sent before it")
@@ -159,10 +160,10 @@ import Testing
         wire.close(id, from: .initiator)
         wire.send(id, from: .initiator, 99)
         wire.run(until: .seconds(1))
-        #expect(wire.received[1] == [0, 1, 2, 3, 4])
-        #expect(wire.closed[1].count == 1)
-        #expect(wire.closed[0].isEmpty)
-        #expect(wire.streams.count == 0)
+        expect(wire.received[1], equals: [0, 1, 2, 3, 4])
+        expect(wire.closed[1].count, equals: 1)
+        expect(wire.closed[0].isEmpty)
+        expect(wire.streams.count, equals: 0)
     }
 
     @Test("a host that vanishes is noticed late")
@@ -171,9 +172,9 @@ import Testing
         let id = wire.streams.open(from: 0, to: 1)
         wire.close(id, from: .acceptor, isSilent: true)
         wire.run(until: .milliseconds(150))
-        #expect(wire.closed[0].isEmpty)
+        expect(wire.closed[0].isEmpty)
         wire.run(until: .seconds(10))
-        #expect(wire.closed[0].count == 1)
+        expect(wire.closed[0].count, equals: 1)
     }
 
     @Test("an aborted stream delivers a first part at most")
@@ -190,12 +191,12 @@ import Testing
             for (event, time) in events { wire.queue.schedule(event, at: time) }
             wire.run(until: now + .seconds(2))
             let count = wire.received[1].count
-            #expect(wire.received[1] == Array(0..<count))
+            expect(wire.received[1], equals: Array(0..<count))
             if (1..<6).contains(count) { partial = true }
-            #expect(!wire.streams.isOpen(id))
+            expect(!wire.streams.isOpen(id))
         }
-        #expect(partial)
-        #expect(wire.streams.count == 0)
+        expect(partial)
+        expect(wire.streams.count, equals: 0)
     }
 
     @Test("ids of closed streams name nothing later")
@@ -205,11 +206,11 @@ import Testing
         wire.close(first, from: .initiator)
         wire.run(until: .seconds(1))
         let second = wire.streams.open(from: 0, to: 1)
-        #expect(second.index == first.index)
-        #expect(second != first)
-        #expect(!wire.streams.isOpen(first))
+        expect(second.index, equals: first.index)
+        expect(second, differsFrom: first)
+        expect(!wire.streams.isOpen(first))
         wire.send(first, from: .initiator, 5)
         wire.run(until: .seconds(2))
-        #expect(wire.received[1].isEmpty)
+        expect(wire.received[1].isEmpty)
     }
 }

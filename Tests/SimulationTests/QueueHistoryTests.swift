@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -57,28 +58,28 @@ private func giveBack(
     }
 
     @Test("an entry is given out again after its consumer's time and a wait") func overdue() {
-        #expect(fault([take(10, [11]), take(1000, [11])]) != nil)
-        #expect(fault([take(10, [11]), take(1700, [11])]) != nil)
-        #expect(fault([take(10, [11]), take(1810, [11])]) == nil)
+        expect(fault([take(10, [11]), take(1000, [11])]) != nil)
+        expect(fault([take(10, [11]), take(1700, [11])]) != nil)
+        expectNil(fault([take(10, [11]), take(1810, [11])]))
         // The next wait is twice as long.
-        #expect(fault([take(10, [11]), take(1810, [11]), take(3700, [11])]) != nil)
-        #expect(fault([take(10, [11]), take(1810, [11]), take(3910, [11])]) == nil)
+        expect(fault([take(10, [11]), take(1810, [11]), take(3700, [11])]) != nil)
+        expectNil(fault([take(10, [11]), take(1810, [11]), take(3910, [11])]))
     }
 
     @Test("an entry that was given back waits, unless nobody knows whether it was") func givenBack()
     {
-        #expect(fault([take(10, [11]), giveBack(100, 11, .fail), take(300, [11])]) != nil)
-        #expect(fault([take(10, [11]), giveBack(100, 11, .fail), take(400, [11])]) == nil)
-        #expect(fault([take(10, [11]), giveBack(100, 11, .silent, nil), take(400, [11])]) == nil)
-        #expect(fault([take(10, [11]), giveBack(100, 11, .silent, 0), take(400, [11])]) != nil)
-        #expect(fault([take(10, [11]), giveBack(100, 11, .fatal), take(5000, [11])]) != nil)
+        expect(fault([take(10, [11]), giveBack(100, 11, .fail), take(300, [11])]) != nil)
+        expectNil(fault([take(10, [11]), giveBack(100, 11, .fail), take(400, [11])]))
+        expectNil(fault([take(10, [11]), giveBack(100, 11, .silent, nil), take(400, [11])]))
+        expect(fault([take(10, [11]), giveBack(100, 11, .silent, 0), take(400, [11])]) != nil)
+        expect(fault([take(10, [11]), giveBack(100, 11, .fatal), take(5000, [11])]) != nil)
     }
 
     @Test("consumers have at most three entries at a time") func crowd() {
-        #expect(fault([take(10, [11, 12, 13]), take(20, [14])]) != nil)
-        #expect(fault([take(10, [11, 12, 13]), take(1500, [14])]) == nil)
-        #expect(fault([take(10, [11, 12, 13]), acknowledge(15, 12, nil), take(20, [14])]) == nil)
-        #expect(fault([take(10, [11, 12, 13]), acknowledge(15, 12, 0), take(20, [14])]) != nil)
+        expect(fault([take(10, [11, 12, 13]), take(20, [14])]) != nil)
+        expectNil(fault([take(10, [11, 12, 13]), take(1500, [14])]))
+        expectNil(fault([take(10, [11, 12, 13]), acknowledge(15, 12, nil), take(20, [14])]))
+        expect(fault([take(10, [11, 12, 13]), acknowledge(15, 12, 0), take(20, [14])]) != nil)
     }
 
     @Test("a queue with a rate gives out at most four entries in two seconds") func rate() {
@@ -87,24 +88,24 @@ private func giveBack(
             [take(time, [number]), acknowledge(time + 2, number)]
         }
         let four = done(11, 100) + done(21, 110) + done(12, 600) + done(13, 1_000)
-        #expect(fault([set] + four) == nil)
-        #expect(fault([set] + four + done(14, 2_060)) != nil)
-        #expect(fault([set] + four + done(14, 2_080)) == nil)
-        #expect(fault(four + done(14, 2_060)) == nil)
+        expectNil(fault([set] + four))
+        expect(fault([set] + four + done(14, 2_060)) != nil)
+        expectNil(fault([set] + four + done(14, 2_080)))
+        expectNil(fault(four + done(14, 2_060)))
         // It has waited, and nobody knows when it was served; but not so long.
         let late = entry(
             100, 2_050, .take(consumer: 0, count: 1, milliseconds: 2_000), shown([14]))
-        #expect(fault([set] + four + [late]) != nil)
+        expect(fault([set] + four + [late]) != nil)
     }
 
     @Test("the entries of a user are done one by one, in their order") func users() {
-        #expect(fault([take(10, [21])]) != nil)
-        #expect(fault([take(10, [11]), take(20, [21])]) != nil)
-        #expect(fault([take(10, [11]), giveBack(15, 11, .fail), take(20, [21])]) != nil)
-        #expect(fault([take(10, [11]), giveBack(15, 11, .fatal), take(20, [21])]) == nil)
-        #expect(fault([take(10, [11]), acknowledge(15, 11), take(20, [21])]) == nil)
+        expect(fault([take(10, [21])]) != nil)
+        expect(fault([take(10, [11]), take(20, [21])]) != nil)
+        expect(fault([take(10, [11]), giveBack(15, 11, .fail), take(20, [21])]) != nil)
+        expectNil(fault([take(10, [11]), giveBack(15, 11, .fatal), take(20, [21])]))
+        expectNil(fault([take(10, [11]), acknowledge(15, 11), take(20, [21])]))
         let returned = [take(10, [11]), acknowledge(15, 11, nil), take(20, [21])]
-        #expect(fault(returned + [take(5000, [11])]) != nil)
+        expect(fault(returned + [take(5000, [11])]) != nil)
     }
 
     @Test("what was acknowledged is gone, and nothing else") func done() {
@@ -112,12 +113,12 @@ private func giveBack(
             [entry(5000, 5010, .range, shown(left)), entry(5000, 5020, .deadLetters, shown(dead))]
         }
         let some = [take(10, [11]), acknowledge(15, 11)]
-        #expect(fault(some + end([21, 12], [13, 14])) == nil)
-        #expect(fault(some + end([21, 12], [13])) != nil)
-        #expect(fault(some + end([11, 21, 12], [13, 14])) != nil)
-        #expect(fault(some + [take(5000, [11])]) != nil)
-        #expect(fault([take(10, [11])] + end([21, 12], [13, 14])) != nil)
-        #expect(
-            fault([take(10, [11]), acknowledge(15, 11, nil)] + end([21, 12], [13, 14])) == nil)
+        expectNil(fault(some + end([21, 12], [13, 14])))
+        expect(fault(some + end([21, 12], [13])) != nil)
+        expect(fault(some + end([11, 21, 12], [13, 14])) != nil)
+        expect(fault(some + [take(5000, [11])]) != nil)
+        expect(fault([take(10, [11])] + end([21, 12], [13, 14])) != nil)
+        expectNil(
+            fault([take(10, [11]), acknowledge(15, 11, nil)] + end([21, 12], [13, 14])))
     }
 }

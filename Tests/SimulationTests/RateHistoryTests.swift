@@ -1,3 +1,4 @@
+import Expectations
 import Simulation
 import Testing
 
@@ -25,34 +26,34 @@ private func isRight(_ history: [HistoryEntry], bound: ExpiryBound = bound) -> B
     @Test("more than the maximum in a period is wrong, if it certainly was one period")
     func tooMany() {
         let taken = [take(3, 100, 110, allowed: true), take(1, 500, 510, allowed: true)]
-        #expect(isRight(taken))
-        #expect(!isRight(taken + [take(1, 1_000, 1_050, allowed: true)]))
+        expect(isRight(taken))
+        expect(!isRight(taken + [take(1, 1_000, 1_050, allowed: true)]))
         // It may have been done when the first was free again.
-        #expect(isRight(taken + [take(1, 1_000, 1_100, allowed: true)]))
-        #expect(isRight(taken + [take(1, 900, nil, allowed: true)]))
-        #expect(isRight(taken + [take(1, 900, 910, allowed: false)]))
+        expect(isRight(taken + [take(1, 1_000, 1_100, allowed: true)]))
+        expect(isRight(taken + [take(1, 900, nil, allowed: true)]))
+        expect(isRight(taken + [take(1, 900, 910, allowed: false)]))
         let fours = (0..<3).map { take(4, 1_100 * $0, 1_100 * $0 + 5, allowed: true) }
-        #expect(isRight(fours))
-        #expect(!isRight(fours + [take(1, 5_000, 5_005, allowed: true)]))
-        #expect(isRight(fours + [take(1, 6_200, 6_205, allowed: true)]))
+        expect(isRight(fours))
+        expect(!isRight(fours + [take(1, 5_000, 5_005, allowed: true)]))
+        expect(isRight(fours + [take(1, 6_200, 6_205, allowed: true)]))
     }
 
     @Test("what is free must be allowed") func free() {
-        #expect(!isRight([take(1, 100, 110, allowed: false)]))
+        expect(!isRight([take(1, 100, 110, allowed: false)]))
         let taken = [take(4, 100, 110, allowed: true)]
-        #expect(isRight(taken + [take(1, 1_050, 1_060, allowed: false)]))
+        expect(isRight(taken + [take(1, 1_050, 1_060, allowed: false)]))
         let late = taken + [take(4, 7_000, 7_010, allowed: false)]
-        #expect(!isRight(late))
+        expect(!isRight(late))
         var stepped = bound
         stepped.unboundAfter = [1]
-        #expect(isRight(late, bound: stepped))
+        expect(isRight(late, bound: stepped))
         // What has no reply may have been done at any time.
-        #expect(isRight([take(4, 100, nil, allowed: true), take(1, 9_000, 9_010, allowed: false)]))
+        expect(isRight([take(4, 100, nil, allowed: true), take(1, 9_000, 9_010, allowed: false)]))
     }
 
     @Test("a reply that contradicts itself is wrong") func replies() {
         let taken = [take(4, 100, 110, allowed: true)]
-        #expect(!isRight(taken + [take(1, 200, 210, allowed: false, wait: 0)]))
-        #expect(!isRight(taken + [take(1, 200, 210, allowed: false, wait: 7_000)]))
+        expect(!isRight(taken + [take(1, 200, 210, allowed: false, wait: 0)]))
+        expect(!isRight(taken + [take(1, 200, 210, allowed: false, wait: 7_000)]))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Testing
 
 @testable import Simulation
@@ -49,47 +50,47 @@ private func scheduled(_ invoked: Int, _ times: [Int], period: Int = 800) -> His
 
     @Test("an entry comes at each multiple of its period, once and not too early") func multiples()
     {
-        #expect(fault([range(150, []), scheduled(160, [200]), range(1_010, [200, 1_000])]) == nil)
-        #expect(fault([every(300, 800, next: 1_000), range(1_010, [200, 1_000])]) == nil)
-        #expect(fault([range(1_010, [200, 1_001])]) != nil)
-        #expect(fault([range(950, [200, 1_000])]) != nil)
-        #expect(fault([range(1_010, [200, 1_000, 1_000])]) != nil)
-        #expect(fault([range(1_010, [1_000])]) != nil)
+        expectNil(fault([range(150, []), scheduled(160, [200]), range(1_010, [200, 1_000])]))
+        expectNil(fault([every(300, 800, next: 1_000), range(1_010, [200, 1_000])]))
+        expect(fault([range(1_010, [200, 1_001])]) != nil)
+        expect(fault([range(950, [200, 1_000])]) != nil)
+        expect(fault([range(1_010, [200, 1_000, 1_000])]) != nil)
+        expect(fault([range(1_010, [1_000])]) != nil)
     }
 
     @Test("only after an outage is one left out") func outages() {
         let late = range(4_250, [200, 3_400, 4_200])
-        #expect(fault([late]) == nil)
-        #expect(fault([range(3_600, [200]), late]) == nil)
+        expectNil(fault([late]))
+        expectNil(fault([range(3_600, [200]), late]))
         // What is due for less than a second still comes.
-        #expect(fault([range(3_500, [200]), late]) != nil)
+        expect(fault([range(3_500, [200]), late]) != nil)
         // Somebody may have stopped it meanwhile.
         let stop = entry(1_100, .every(period: 0), nil)
-        #expect(fault([range(1_000, [200]), stop, late]) == nil)
+        expectNil(fault([range(1_000, [200]), stop, late]))
     }
 
     @Test("what was stopped comes no more, unless it was due") func stopped() {
         let stop = every(900, 0)
-        #expect(fault([stop, scheduled(910, []), range(2_000, [200])]) == nil)
-        #expect(fault([stop, range(2_000, [200, 1_000])]) != nil)
-        #expect(fault([stop, scheduled(910, [1_000])]) != nil)
-        #expect(fault([every(999, 0), range(2_000, [200, 1_000])]) == nil)
-        #expect(fault([entry(900, .every(period: 0), nil), range(2_000, [200, 1_000])]) == nil)
-        #expect(fault([stop, every(950, 800, next: 1_000), range(2_000, [200, 1_000])]) == nil)
+        expectNil(fault([stop, scheduled(910, []), range(2_000, [200])]))
+        expect(fault([stop, range(2_000, [200, 1_000])]) != nil)
+        expect(fault([stop, scheduled(910, [1_000])]) != nil)
+        expectNil(fault([every(999, 0), range(2_000, [200, 1_000])]))
+        expectNil(fault([entry(900, .every(period: 0), nil), range(2_000, [200, 1_000])]))
+        expectNil(fault([stop, every(950, 800, next: 1_000), range(2_000, [200, 1_000])]))
     }
 
     @Test("one is to come next as long as nobody stops it") func next() {
-        #expect(fault([scheduled(300, [])]) != nil)
-        #expect(fault([scheduled(300, [1_000, 1_800])]) != nil)
-        #expect(fault([entry(250, .every(period: 0), nil), scheduled(300, [])]) == nil)
+        expect(fault([scheduled(300, [])]) != nil)
+        expect(fault([scheduled(300, [1_000, 1_800])]) != nil)
+        expectNil(fault([entry(250, .every(period: 0), nil), scheduled(300, [])]))
         let other = every(250, 1_300, next: 325)
-        #expect(fault([other, scheduled(300, [325], period: 1_300)]) == nil)
-        #expect(fault([other, scheduled(300, [1_000])]) != nil)
+        expectNil(fault([other, scheduled(300, [325], period: 1_300)]))
+        expect(fault([other, scheduled(300, [1_000])]) != nil)
     }
 
     @Test("a reply that contradicts itself is wrong") func replies() {
-        #expect(fault([every(300, 800)]) != nil)
-        #expect(fault([every(300, 800, next: 1_100)]) != nil)
-        #expect(fault([every(300, 0, next: 1_000)]) != nil)
+        expect(fault([every(300, 800)]) != nil)
+        expect(fault([every(300, 800, next: 1_100)]) != nil)
+        expect(fault([every(300, 0, next: 1_000)]) != nil)
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Simulation
 import Testing
 
@@ -19,14 +20,14 @@ import Testing
             reader.feed(Array(Self.bytes[start..<min(start + size, Self.bytes.count)]))
             while let reply = try reader.next() { replies.append(reply) }
         }
-        #expect(replies == Self.replies)
+        expect(replies, equals: Self.replies)
     }
 
     @Test("reads pushes, maps and null of RESP3 when it is told to")
     func resp3() throws {
         var reader = ReplyReader(acceptsRESP3: true)
         reader.feed(.ascii(">2\r\n_\r\n%1\r\n:1\r\n:2\r\n"))
-        #expect(try reader.next() == .array([.null, .array([.integer(1), .integer(2)])]))
+        try expect(reader.next(), equals: .array([.null, .array([.integer(1), .integer(2)])]))
     }
 
     @Test("refuses what is no reply", arguments: ["_\r\n", "!x\r\n", ":x\r\n", "$-2\r\n", "\r\n"])
@@ -48,6 +49,6 @@ import Testing
             ("WRONGTYPE x", nil), ("MOVED 12", nil),
         ])
     func codes(text: String, refusal: Refusal?) {
-        #expect(Refusal(error: .ascii(text)) == refusal)
+        expect(Refusal(error: .ascii(text)), equals: refusal)
     }
 }

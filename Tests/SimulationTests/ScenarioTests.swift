@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Workloads
@@ -10,11 +11,11 @@ import Workloads
         let plans = (1...32).map {
             SimulationPlan(seed: UInt64(scenario * 1_000_000 + $0), bug: nil)
         }
-        #expect(plans.count { $0.compactsRuns && $0.raft.servesFollowerReads } == 20)
+        expect(plans.count { $0.compactsRuns && $0.raft.servesFollowerReads }, equals: 20)
         let repeated = plans.filter { SimulationPlan.isRepeated($0.seed) }
-        #expect(repeated.contains { $0.compactsRuns && $0.raft.servesFollowerReads })
+        expect(repeated.contains { $0.compactsRuns && $0.raft.servesFollowerReads })
         for readsFromFollowers in [false, true] {
-            #expect(
+            expect(
                 repeated.contains {
                     !$0.compactsRuns && $0.raft.servesFollowerReads == readsFromFollowers
                 })
@@ -26,10 +27,10 @@ import Workloads
         let plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
         Simulation.found(world)
-        var drill = ScriptDrill(in: world, try #require(world.drillClients))
+        var drill = ScriptDrill(in: world, try require(world.drillClients))
         drill.run()
-        #expect(world.violations == [])
-        #expect(drill.untestedCommands == [])
+        expect(world.violations, equals: [])
+        expect(drill.untestedCommands, equals: [])
     }
 
     @Test(
@@ -40,8 +41,8 @@ import Workloads
         (plan.durability, plan.nodeTimings) = (.sync, [])
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
         Simulation.found(world)
-        try #require(world.wait(until: { world.isWhole && world.mayLose }, "no cluster"))
-        let id = try #require(world.nodes[0].lastID)
+        try require(world.wait(until: { world.isWhole && world.mayLose }, "no cluster"))
+        let id = try require(world.nodes[0].lastID)
         world.nodes[0].oldDisks = world.nodes[0].disks
         if isPeerDownSinceCopy { world.crash(2) }
         // Nodes 0 and 1 commit entries that the copy lacks, and tell each other their uptime.
@@ -49,11 +50,11 @@ import Workloads
             world.writeToDirectory()
             world.run(until: world.now + .seconds(1))
         }
-        try #require(world.mayLose)
+        try require(world.mayLose)
         world.restoreCopy(0, id, cutOff: 1)
-        #expect(world.marks.oldCopies == (isPeerDownSinceCopy ? 0 : 1))
+        expect(world.marks.oldCopies, equals: (isPeerDownSinceCopy ? 0 : 1))
         world.scheduleStart(2, after: .milliseconds(200))
         world.run(until: world.now + .seconds(4))
-        #expect(world.violations == [])
+        expect(world.violations, equals: [])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -44,41 +45,41 @@ private func read(_ time: Int, after last: Int, count: Int = 9, _ numbers: [Int]
 
     @Test("who reads on from the last entry misses none, not even a later one") func missed() {
         let added = [add(0, 11), add(10, 32)]
-        #expect(fault(added + [read(20, after: 0, [11, 32])]) == nil)
-        #expect(fault(added + [read(20, after: 0, [32])]) != nil)
-        #expect(fault(added + [read(20, after: 0, [11, 32]), add(30, 23)]) != nil)
-        #expect(fault(added + [read(20, after: 0, [11, 32]), add(30, 43)]) == nil)
-        #expect(fault(added + [read(20, after: 0, count: 1, [11]), add(30, 23)]) == nil)
-        #expect(fault(added + [read(20, after: 11, [32]), read(30, after: 11, [32])]) == nil)
+        expectNil(fault(added + [read(20, after: 0, [11, 32])]))
+        expect(fault(added + [read(20, after: 0, [32])]) != nil)
+        expect(fault(added + [read(20, after: 0, [11, 32]), add(30, 23)]) != nil)
+        expectNil(fault(added + [read(20, after: 0, [11, 32]), add(30, 43)]))
+        expectNil(fault(added + [read(20, after: 0, count: 1, [11]), add(30, 23)]))
+        expectNil(fault(added + [read(20, after: 11, [32]), read(30, after: 11, [32])]))
     }
 
     @Test("a reader gets all that was there before it asked, unless there is too much") func stale()
     {
         let added = [add(0, 11), add(10, 32)]
-        #expect(fault(added + [read(20, after: 0, [11])]) != nil)
-        #expect(fault(added + [read(20, after: 0, count: 1, [11])]) == nil)
-        #expect(fault(added + [read(10, after: 0, [11])]) == nil)
-        #expect(fault(added + [read(20, after: 32, [])]) == nil)
-        #expect(fault([add(0, 11, isKnown: false), read(20, after: 0, [])]) == nil)
+        expect(fault(added + [read(20, after: 0, [11])]) != nil)
+        expectNil(fault(added + [read(20, after: 0, count: 1, [11])]))
+        expectNil(fault(added + [read(10, after: 0, [11])]))
+        expectNil(fault(added + [read(20, after: 32, [])]))
+        expectNil(fault([add(0, 11, isKnown: false), read(20, after: 0, [])]))
         let seen = [add(0, 11, isKnown: false), read(20, after: 0, [11])]
-        #expect(fault(seen + [read(30, after: 0, [])]) != nil)
+        expect(fault(seen + [read(30, after: 0, [])]) != nil)
     }
 
     @Test("IDs rise, and each entry is there once") func order() {
         let added = [add(0, 11), add(10, 32)]
-        #expect(fault(added + [read(20, after: 0, [32, 11])]) != nil)
-        #expect(fault(added + [read(20, after: 0, [11, 11, 32])]) != nil)
-        #expect(fault(added + [read(20, after: 11, [11, 32])]) != nil)
-        #expect(fault(added + [read(20, after: 0, [11, 32, 43])]) != nil)
-        #expect(fault([add(0, 31), add(10, 12)]) == nil)
-        #expect(fault([add(0, 31), add(10, 11)]) != nil)
+        expect(fault(added + [read(20, after: 0, [32, 11])]) != nil)
+        expect(fault(added + [read(20, after: 0, [11, 11, 32])]) != nil)
+        expect(fault(added + [read(20, after: 11, [11, 32])]) != nil)
+        expect(fault(added + [read(20, after: 0, [11, 32, 43])]) != nil)
+        expectNil(fault([add(0, 31), add(10, 12)]))
+        expect(fault([add(0, 31), add(10, 11)]) != nil)
     }
 
     @Test("XLEN counts what is there, and perhaps what is being added") func length() {
         let added = [add(0, 11), add(10, 32), add(10, 33, isKnown: false)]
         for (length, isRight) in [(1, false), (2, true), (3, true), (4, false)] {
             let counted = entry(20, 21, .length, .integer(Int64(length)))
-            #expect((fault(added + [counted]) == nil) == isRight)
+            expect((fault(added + [counted]) == nil), equals: isRight)
         }
     }
 
@@ -90,10 +91,10 @@ private func read(_ time: Int, after last: Int, count: Int = 9, _ numbers: [Int]
                 .array([.array([.bulk(.ascii("{p}0")), shown(numbers)])]))
         }
         let done = entry(30, 31, .queue(.acknowledge([id(11)])), .integer(1))
-        #expect(fault(added + [take(20, [11, 32]), done, take(40, [21])]) == nil)
-        #expect(fault(added + [take(20, [11, 32]), take(9_000, [21])]) != nil)
-        #expect(fault(added + [take(20, [11, 21])]) != nil)
+        expectNil(fault(added + [take(20, [11, 32]), done, take(40, [21])]))
+        expect(fault(added + [take(20, [11, 32]), take(9_000, [21])]) != nil)
+        expect(fault(added + [take(20, [11, 21])]) != nil)
         // Done entries stay in the stream.
-        #expect(fault(added + [take(20, [11]), done, read(40, after: 0, [11, 21, 32])]) == nil)
+        expectNil(fault(added + [take(20, [11]), done, read(40, after: 0, [11, 21, 32])]))
     }
 }

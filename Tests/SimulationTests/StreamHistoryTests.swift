@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -62,52 +63,53 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
     @Test("a read shows all that was added before it, in the order of the IDs")
     func order() {
         let added = [add(0, 1, 2, 10), add(0, 3, 4, 20)]
-        #expect(judge(added + [entry(1, 5, 6, range, shown([10, 20]))]) == .linearizable)
+        expect(judge(added + [entry(1, 5, 6, range, shown([10, 20]))]), equals: .linearizable)
         for wrong in [[10], [20], [20, 10], [10, 10, 20], [10, 20, 30], []] {
-            #expect(isImpossible(added + [entry(1, 5, 6, range, shown(wrong))]), "\(wrong)")
+            expect(isImpossible(added + [entry(1, 5, 6, range, shown(wrong))]), "\(wrong)")
         }
         let back = StreamOperation.range(key: 0, isReversed: true)
-        #expect(judge(added + [entry(1, 5, 6, back, shown([20, 10]))]) == .linearizable)
-        #expect(isImpossible([add(0, 1, 2, 20), add(0, 3, 4, 10)]))
+        expect(judge(added + [entry(1, 5, 6, back, shown([20, 10]))]), equals: .linearizable)
+        expect(isImpossible([add(0, 1, 2, 20), add(0, 3, 4, 10)]))
     }
 
     @Test("who reads on misses nothing")
     func readingOn() {
         let added = [add(0, 1, 2, 10), add(0, 3, 4, 20), add(0, 5, 6, 30)]
         let reply = section([20, 30])
-        #expect(judge(added + [entry(1, 7, 8, read(after: 10), reply)]) == .linearizable)
-        #expect(isImpossible(added + [entry(1, 7, 8, read(after: 10), section([30]))]))
-        #expect(isImpossible(added + [entry(1, 7, 8, read(after: 10), .null)]))
-        #expect(judge(added + [entry(1, 7, 8, read(after: 30), .null)]) == .linearizable)
+        expect(judge(added + [entry(1, 7, 8, read(after: 10), reply)]), equals: .linearizable)
+        expect(isImpossible(added + [entry(1, 7, 8, read(after: 10), section([30]))]))
+        expect(isImpossible(added + [entry(1, 7, 8, read(after: 10), .null)]))
+        expect(judge(added + [entry(1, 7, 8, read(after: 30), .null)]), equals: .linearizable)
     }
 
     @Test("what was refused never appears; what was never answered may, at one place")
     func outcomes() {
         var refused = add(0, 1, nil, 10)
-        #expect(judge([refused, entry(1, 5, 6, range, shown([10]))]) == .linearizable)
-        #expect(judge([refused, entry(1, 5, 6, range, shown([]))]) == .linearizable)
-        #expect(
+        expect(judge([refused, entry(1, 5, 6, range, shown([10]))]), equals: .linearizable)
+        expect(judge([refused, entry(1, 5, 6, range, shown([]))]), equals: .linearizable)
+        expect(
             isImpossible([
                 refused, entry(1, 5, 6, range, shown([10])), entry(1, 7, 8, range, shown([])),
             ]))
         refused.isRefused = true
-        #expect(isImpossible([refused, entry(1, 5, 6, range, shown([10]))]))
+        expect(isImpossible([refused, entry(1, 5, 6, range, shown([10]))]))
     }
 
     @Test(
         "a reader that waits gets null when its time is over, not before, and only if nothing came")
     func waiting() {
         let waits = read(after: 0, milliseconds: 100)
-        #expect(judge([entry(1, 10, 111, waits, .null)]) == .linearizable)
-        #expect(isImpossible([entry(1, 10, 60, waits, .null)]))
-        #expect(isImpossible([add(0, 50, 51, 10), entry(1, 10, 111, waits, .null)]))
-        #expect(
-            judge([add(0, 50, 51, 10), entry(1, 10, 52, waits, section([10]))]) == .linearizable)
+        expect(judge([entry(1, 10, 111, waits, .null)]), equals: .linearizable)
+        expect(isImpossible([entry(1, 10, 60, waits, .null)]))
+        expect(isImpossible([add(0, 50, 51, 10), entry(1, 10, 111, waits, .null)]))
+        expect(
+            judge([add(0, 50, 51, 10), entry(1, 10, 52, waits, section([10]))]),
+            equals: .linearizable)
         // Who waits for what comes from now on gets nothing older.
         let new = StreamOperation.read([StreamPosition(key: 0, last: nil)], milliseconds: 100)
         let added = [add(0, 1, 2, 10), add(0, 50, 51, 20)]
-        #expect(judge(added + [entry(1, 10, 52, new, section([20]))]) == .linearizable)
-        #expect(isImpossible(added + [entry(1, 10, 52, new, section([10, 20]))]))
+        expect(judge(added + [entry(1, 10, 52, new, section([20]))]), equals: .linearizable)
+        expect(isImpossible(added + [entry(1, 10, 52, new, section([10, 20]))]))
     }
 }
 
@@ -133,10 +135,10 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
     @Test("each entry goes to one consumer, once")
     func once() {
         let first = begun + [entry(1, 10, 11, take(1), section([10]))]
-        #expect(judge(first + [entry(2, 12, 13, take(2), section([20]))]) == .linearizable)
-        #expect(isImpossible(first + [entry(2, 12, 13, take(2), section([10]))]))
-        #expect(isImpossible(first + [entry(2, 12, 13, take(2), section([30]))]))
-        #expect(isImpossible(first + [entry(2, 12, 13, take(2), .null)]))
+        expect(judge(first + [entry(2, 12, 13, take(2), section([20]))]), equals: .linearizable)
+        expect(isImpossible(first + [entry(2, 12, 13, take(2), section([10]))]))
+        expect(isImpossible(first + [entry(2, 12, 13, take(2), section([30]))]))
+        expect(isImpossible(first + [entry(2, 12, 13, take(2), .null)]))
     }
 
     @Test("what a lost reply may have handed out is pending, or still to come")
@@ -147,11 +149,13 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
         let list = { (rows: [(number: Int, consumer: Int, count: Int)]) in
             [entry(2, 14, 15, .pending, pending(rows))]
         }
-        #expect(judge(lost + rest + list([(10, 1, 1), (20, 1, 1), (30, 2, 1)])) == .linearizable)
-        #expect(judge(lost + all + list([(10, 2, 1), (20, 2, 1), (30, 2, 1)])) == .linearizable)
-        #expect(isImpossible(lost + rest + list([(30, 2, 1)])))
-        #expect(isImpossible(lost + rest + list([(10, 2, 1), (20, 1, 1), (30, 2, 1)])))
-        #expect(isImpossible(lost + [entry(2, 12, 13, take(2, 9), section([20, 30]))]))
+        expect(
+            judge(lost + rest + list([(10, 1, 1), (20, 1, 1), (30, 2, 1)])), equals: .linearizable)
+        expect(
+            judge(lost + all + list([(10, 2, 1), (20, 2, 1), (30, 2, 1)])), equals: .linearizable)
+        expect(isImpossible(lost + rest + list([(30, 2, 1)])))
+        expect(isImpossible(lost + rest + list([(10, 2, 1), (20, 1, 1), (30, 2, 1)])))
+        expect(isImpossible(lost + [entry(2, 12, 13, take(2, 9), section([20, 30]))]))
     }
 
     @Test("a request that nobody waits for any more takes nothing once all is settled")
@@ -161,28 +165,28 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
             entry(1, 3, nil, .take(consumer: 1, count: 1, milliseconds: 50), nil),
             add(0, 500, 501, 10), entry(2, 502, 503, take(2), .null),
         ]
-        #expect(judge(history) == .linearizable)
-        #expect(isImpossible(history, settledAt: .milliseconds(400)))
+        expect(judge(history), equals: .linearizable)
+        expect(isImpossible(history, settledAt: .milliseconds(400)))
     }
 
     @Test("an entry is claimed after its time, and acknowledged once")
     func claims() {
         let taken = begun + [entry(1, 10, 11, take(1, 2), section([10, 20]))]
         let claim = StreamOperation.claim(consumer: 2, [id(10)], idleMilliseconds: 100)
-        #expect(judge(taken + [entry(2, 120, 121, claim, shown([10]))]) == .linearizable)
-        #expect(judge(taken + [entry(2, 120, 121, claim, shown([]))]) == .linearizable)
-        #expect(isImpossible(taken + [entry(2, 50, 51, claim, shown([10]))]))
-        #expect(isImpossible(taken + [entry(2, 120, 121, claim, shown([20]))]))
+        expect(judge(taken + [entry(2, 120, 121, claim, shown([10]))]), equals: .linearizable)
+        expect(judge(taken + [entry(2, 120, 121, claim, shown([]))]), equals: .linearizable)
+        expect(isImpossible(taken + [entry(2, 50, 51, claim, shown([10]))]))
+        expect(isImpossible(taken + [entry(2, 120, 121, claim, shown([20]))]))
         let any = StreamOperation.claim(consumer: 2, nil, idleMilliseconds: 0)
         let reply = Reply.array([.bulk(.ascii("0-0")), shown([10, 20]), .array([])])
         let claimed = taken + [entry(2, 20, 21, any, reply)]
         let owned = pending([(10, 2, 2), (20, 2, 2)])
-        #expect(judge(claimed + [entry(0, 22, 23, .pending, owned)]) == .linearizable)
+        expect(judge(claimed + [entry(0, 22, 23, .pending, owned)]), equals: .linearizable)
         let acknowledge = StreamOperation.acknowledge([id(10), id(20)])
         let done = claimed + [entry(1, 30, 31, acknowledge, .integer(2))]
-        #expect(judge(done + [entry(0, 32, 33, .pending, pending([]))]) == .linearizable)
-        #expect(isImpossible(done + [entry(0, 32, 33, .pending, owned)]))
-        #expect(isImpossible(done + [entry(1, 32, 33, acknowledge, .integer(1))]))
+        expect(judge(done + [entry(0, 32, 33, .pending, pending([]))]), equals: .linearizable)
+        expect(isImpossible(done + [entry(0, 32, 33, .pending, owned)]))
+        expect(isImpossible(done + [entry(1, 32, 33, acknowledge, .integer(1))]))
     }
 }
 
@@ -213,7 +217,7 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
         for kind in [PartitionKind.stream, .group] {
             for percent in [0, 5, 15] {
                 let history = live(kind, lossPercent: percent, seed: seed)
-                #expect(judge(history) == .linearizable, "\(kind) \(percent)")
+                expect(judge(history), equals: .linearizable, "\(kind) \(percent)")
             }
         }
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 @testable import Simulation
 import Testing
@@ -13,8 +14,8 @@ import Testing
     private func run(_ disk: inout VirtualDisk, _ operations: DiskOperation...) {
         for operation in operations {
             disk.submit(operation)
-            #expect(disk.begin() != nil)
-            #expect(disk.finish(now: 1) == .done)
+            expect(disk.begin() != nil)
+            expect(disk.finish(now: 1), equals: .done)
         }
     }
 
@@ -27,14 +28,14 @@ import Testing
         var disk = disk()
         disk.submit(.create(name: "a", byteCount: 8))
         disk.submit(.write(name: "a", offset: 2, bytes: [7], isSynced: false))
-        #expect(disk.begin() != nil)
-        #expect(disk.begin() == nil)
-        #expect(disk.read("a") == nil)
-        #expect(disk.finish(now: 1) == .done)
-        #expect(disk.read("a") == block(0, 8))
-        #expect(disk.begin() != nil)
-        #expect(disk.finish(now: 1) == .done)
-        #expect(disk.read("a") == [0, 0, 7, 0, 0, 0, 0, 0])
+        expect(disk.begin() != nil)
+        expectNil(disk.begin())
+        expectNil(disk.read("a"))
+        expect(disk.finish(now: 1), equals: .done)
+        expect(disk.read("a"), equals: block(0, 8))
+        expect(disk.begin() != nil)
+        expect(disk.finish(now: 1), equals: .done)
+        expect(disk.read("a"), equals: [0, 0, 7, 0, 0, 0, 0, 0])
     }
 
     @Test("what was synced survives any power cut", arguments: UInt64(1)...20)
@@ -44,11 +45,11 @@ import Testing
             &disk, .create(name: "a", byteCount: Self.size),
             .write(name: "a", offset: 0, bytes: block(1), isSynced: true))
         disk.losePower(.everything, now: 1)
-        #expect(disk.read("a") == block(1))
+        expect(disk.read("a"), equals: block(1))
         run(&disk, .write(name: "a", offset: 0, bytes: block(2), isSynced: false))
         run(&disk, .sync(name: "a"))
         disk.losePower(.sectors(keptPercent: 10), now: 1)
-        #expect(disk.read("a") == block(2))
+        expect(disk.read("a"), equals: block(2))
     }
 
     @Test("a crash of the process alone loses nothing that was written")
@@ -59,9 +60,9 @@ import Testing
             .write(name: "a", offset: 0, bytes: block(1), isSynced: false))
         disk.submit(.write(name: "a", offset: 0, bytes: block(2), isSynced: false))
         disk.crashProcess(now: 1)
-        #expect(disk.read("a") == block(1))
-        #expect(disk.queueCount == 0)
-        #expect(disk.hasUnsyncedWrites)
+        expect(disk.read("a"), equals: block(1))
+        expect(disk.queueCount, equals: 0)
+        expect(disk.hasUnsyncedWrites)
     }
 
     @Test("a power cut after a process crash loses what was never synced")
@@ -72,7 +73,7 @@ import Testing
             .write(name: "a", offset: 0, bytes: block(1), isSynced: false))
         disk.crashProcess(now: 1)
         disk.losePower(.everything, now: 1)
-        #expect(disk.read("a") == block(0))
+        expect(disk.read("a"), equals: block(0))
     }
 
     @Test("unsynced writes are kept or lost by sector, in no order")
@@ -94,13 +95,13 @@ import Testing
             for start in stride(from: 0, to: Self.size, by: VirtualFile.sectorByteCount) {
                 let sector = content[start..<start + VirtualFile.sectorByteCount]
                 let first = sector[start]
-                #expect(sector.allSatisfy { $0 == first }, "a sector is written whole or not")
+                expect(sector.allSatisfy { $0 == first }, "a sector is written whole or not")
                 sectors.append(first)
             }
             if sectors.contains(0), sectors.contains(2) { sawTorn = true }
             if sectors.contains(1), sectors.contains(2) { sawReordered = true }
         }
-        #expect(sawTorn && sawReordered)
+        expect(sawTorn && sawReordered)
     }
 
     @Test("a lost tail keeps the writes before it")
@@ -120,10 +121,10 @@ import Testing
             let content = disk.read("a") ?? []
             let kept = (0..<8).map { content[$0 * VirtualFile.sectorByteCount] == 9 }
             let count = kept.count { $0 }
-            #expect(kept.prefix(count).allSatisfy { $0 })
+            expect(kept.prefix(count).allSatisfy { $0 })
             keptCounts.append(count)
         }
-        #expect(keptCounts.contains(0) && keptCounts.contains(8))
+        expect(keptCounts.contains(0) && keptCounts.contains(8))
     }
 
     @Test("an operation under way at a crash is done in part, those behind it not at all")
@@ -134,12 +135,12 @@ import Testing
             run(&disk, .create(name: "a", byteCount: Self.size))
             disk.submit(.write(name: "a", offset: 0, bytes: block(1), isSynced: true))
             disk.submit(.replace(name: "b", bytes: [1]))
-            #expect(disk.begin() != nil)
+            expect(disk.begin() != nil)
             disk.crashProcess(now: 1)
-            #expect(disk.read("b") == nil)
+            expectNil(disk.read("b"))
             counts.append((disk.read("a") ?? []).count { $0 == 1 })
         }
-        #expect(counts.contains { $0 > 0 && $0 < Self.size })
+        expect(counts.contains { $0 > 0 && $0 < Self.size })
     }
 
     @Test("replacing a file is atomic", arguments: UInt64(1)...20)
@@ -147,9 +148,9 @@ import Testing
         var disk = disk(seed: seed)
         run(&disk, .replace(name: "a", bytes: [1, 1, 1]))
         disk.submit(.replace(name: "a", bytes: [2, 2]))
-        #expect(disk.begin() != nil)
+        expect(disk.begin() != nil)
         disk.losePower(.everything, now: 1)
-        #expect(disk.read("a") == [1, 1, 1] || disk.read("a") == [2, 2])
+        expect(disk.read("a") == [1, 1, 1] || disk.read("a") == [2, 2])
     }
 
     @Test("renaming replaces what has the name and keeps the old bytes")
@@ -158,8 +159,8 @@ import Testing
         run(
             &disk, .replace(name: "a", bytes: [1]), .replace(name: "b", bytes: [2]),
             .rename(from: "a", to: "b"))
-        #expect(disk.fileNames == ["b"])
-        #expect(disk.read("b") == [1])
+        expect(disk.fileNames, equals: ["b"])
+        expect(disk.read("b"), equals: [1])
     }
 
     @Test("a removed file may be back after a power cut, unless the directory was synced")
@@ -168,7 +169,7 @@ import Testing
         for seed in UInt64(1)...30 {
             var unsynced = disk(seed: seed)
             run(&unsynced, .replace(name: "a", bytes: [1]), .remove(name: "a"))
-            #expect(unsynced.fileNames.isEmpty)
+            expect(unsynced.fileNames.isEmpty)
             unsynced.losePower(.nothing, now: 1)
             cameBack += unsynced.fileNames.count
             var synced = disk(seed: seed)
@@ -176,9 +177,9 @@ import Testing
                 &synced, .replace(name: "a", bytes: [1]), .remove(name: "a"),
                 .replace(name: "b", bytes: []))
             synced.losePower(.nothing, now: 1)
-            #expect(synced.fileNames == ["b"])
+            expect(synced.fileNames, equals: ["b"])
         }
-        #expect((1..<30).contains(cameBack))
+        expect((1..<30).contains(cameBack))
     }
 
     @Test(
@@ -192,24 +193,24 @@ import Testing
             run(&disk, .create(name: "a", byteCount: Self.size))
             disk.failsNextSync = true
             disk.submit(.write(name: "a", offset: 0, bytes: block(1), isSynced: true))
-            #expect(disk.begin() != nil)
-            #expect(disk.finish(now: 1) == .failed)
-            #expect(!disk.hasUnsyncedWrites)
+            expect(disk.begin() != nil)
+            expect(disk.finish(now: 1), equals: .failed)
+            expect(!disk.hasUnsyncedWrites)
             disk.submit(.replace(name: "b", bytes: [1]))
-            #expect(disk.begin() != nil)
-            #expect(disk.finish(now: 1) == .failed, "what follows may rely on it")
+            expect(disk.begin() != nil)
+            expect(disk.finish(now: 1), equals: .failed, "what follows may rely on it")
             disk.submit(.replace(name: "b", bytes: [1]))
-            #expect(disk.begin() != nil)
+            expect(disk.begin() != nil)
             disk.crashProcess(now: 1)
-            #expect(disk.fileNames == ["a"])
+            expect(disk.fileNames, equals: ["a"])
             let kept = (disk.read("a") ?? []).count { $0 == 1 }
             if kept > 0 { keptSome = true }
             if kept < Self.size { lostSome = true }
             run(&disk, .write(name: "a", offset: 0, bytes: block(2), isSynced: true))
             disk.losePower(.everything, now: 1)
-            #expect(disk.read("a") == block(2))
+            expect(disk.read("a"), equals: block(2))
         }
-        #expect(keptSome && lostSome)
+        expect(keptSome && lostSome)
     }
 
     @Test("what waits for the disk takes about its speed, and stalls make it slow")
@@ -222,25 +223,25 @@ import Testing
         var sum: UInt64 = 0
         for _ in 0..<1_000 {
             sum += normal.duration(of: write, generator: &generator)
-            #expect(normal.duration(of: cached, generator: &generator) < .microseconds(10))
-            #expect(stalling.duration(of: write, generator: &generator) >= .milliseconds(100))
+            expect(normal.duration(of: cached, generator: &generator), below: .microseconds(10))
+            expect(stalling.duration(of: write, generator: &generator), atLeast: .milliseconds(100))
         }
-        #expect((UInt64.microseconds(1_800)...(.microseconds(2_200))).contains(sum / 1_000))
+        expect((UInt64.microseconds(1_800)...(.microseconds(2_200))).contains(sum / 1_000))
     }
 
     @Test("knows how old its oldest unsynced write is")
     func oldest() {
         var disk = disk()
         run(&disk, .create(name: "a", byteCount: 8))
-        #expect(disk.oldestUnsyncedTime == nil)
+        expectNil(disk.oldestUnsyncedTime)
         for time in [UInt64(5), 9] {
             disk.submit(.write(name: "a", offset: 0, bytes: [1], isSynced: false))
-            #expect(disk.begin() != nil)
-            #expect(disk.finish(now: time) == .done)
+            expect(disk.begin() != nil)
+            expect(disk.finish(now: time), equals: .done)
         }
-        #expect(disk.oldestUnsyncedTime == 5)
+        expect(disk.oldestUnsyncedTime, equals: 5)
         run(&disk, .sync(name: "a"))
-        #expect(disk.oldestUnsyncedTime == nil)
+        expectNil(disk.oldestUnsyncedTime)
     }
 
     @Test("a wiped disk is empty")
@@ -249,8 +250,8 @@ import Testing
         run(&disk, .replace(name: "a", bytes: [1]))
         disk.submit(.remove(name: "a"))
         disk.wipe()
-        #expect(disk.fileNames.isEmpty)
-        #expect(disk.queueCount == 0)
+        expect(disk.fileNames.isEmpty)
+        expect(disk.queueCount, equals: 0)
     }
 
     // MARK: Damage
@@ -282,12 +283,12 @@ import Testing
         let sound = written(seed: seed)
         var disk = sound
         let found = disk.rot(in: ["a"])
-        let place = try #require(found)
+        let place = try require(found)
         disk.losePower(.nothing, now: 1)
-        #expect(differences(disk.read("a"), sound.read("a")) == [place.offset])
-        #expect(place.offset < 5 * VirtualFile.sectorByteCount)
+        expect(differences(disk.read("a"), sound.read("a")), equals: [place.offset])
+        expect(place.offset, below: 5 * VirtualFile.sectorByteCount)
         let none = disk.rot(in: [])
-        #expect(none == nil)
+        expectNil(none)
     }
 
     @Test("a lost write leaves what was there, and is never the newest", arguments: UInt64(1)...20)
@@ -295,12 +296,12 @@ import Testing
         let sound = written(seed: seed)
         var disk = sound
         let found = disk.loseWrite(in: ["a"])
-        let lost = try #require(found)
+        let lost = try require(found)
         disk.losePower(.nothing, now: 1)
         let range = lost.offset..<lost.offset + VirtualFile.sectorByteCount
-        #expect(differences(disk.read("a"), sound.read("a")) == Array(range))
-        #expect(disk.read("a")?[range].allSatisfy { $0 == 0 } == true)
-        #expect(lost.bytes.allSatisfy { $0 != 0 && $0 != 6 })
+        expect(differences(disk.read("a"), sound.read("a")), equals: Array(range))
+        expect(disk.read("a")?[range].allSatisfy { $0 == 0 }, equals: true)
+        expect(lost.bytes.allSatisfy { $0 != 0 && $0 != 6 })
     }
 
     @Test(
@@ -309,27 +310,27 @@ import Testing
     func lostAndMisplaced(seed: UInt64) throws {
         var disk = written(seed: seed)
         let lost = disk.loseWrite(in: ["a"])
-        _ = disk.misplace(try #require(lost).bytes, in: ["a"])
+        _ = disk.misplace(try require(lost).bytes, in: ["a"])
         let newest = 5 * VirtualFile.sectorByteCount..<6 * VirtualFile.sectorByteCount
-        #expect(disk.read("a")?[newest].allSatisfy { $0 == 6 } == true)
+        expect(disk.read("a")?[newest].allSatisfy { $0 == 6 }, equals: true)
     }
 
     @Test("what was written anew, or replaced by another file, is not lost")
     func provable() {
         var disk = disk()
         run(&disk, .create(name: "a", byteCount: Self.size))
-        #expect(lose(&disk, "a") == nil)
+        expectNil(lose(&disk, "a"))
         run(&disk, .write(name: "a", offset: 0, bytes: [1], isSynced: true))
-        #expect(lose(&disk, "a") == nil)
+        expectNil(lose(&disk, "a"))
         run(&disk, .write(name: "a", offset: 0, bytes: [2], isSynced: true))
-        #expect(lose(&disk, "a") == nil)
+        expectNil(lose(&disk, "a"))
         run(&disk, .replace(name: "h", bytes: [7]))
-        #expect(lose(&disk, "h") == nil)
+        expectNil(lose(&disk, "h"))
         run(&disk, .replace(name: "h", bytes: [8]), .rename(from: "a", to: "b"))
-        #expect(lose(&disk, "a", "b") == nil)
+        expectNil(lose(&disk, "a", "b"))
         let lost = lose(&disk, "h")
-        #expect(lost?.name == "h" && lost?.offset == 0 && lost?.bytes == [8])
-        #expect(disk.read("h") == [7])
+        expect(lost?.name == "h" && lost?.offset == 0 && lost?.bytes == [8])
+        expect(disk.read("h"), equals: [7])
     }
 
     @Test("a write lands on a sector, and not on the newest write", arguments: UInt64(1)...20)
@@ -337,10 +338,10 @@ import Testing
         let sound = written(seed: seed)
         var disk = sound
         let found = disk.misplace(block(9, VirtualFile.sectorByteCount), in: ["a"])
-        let place = try #require(found)
-        #expect(place.offset % VirtualFile.sectorByteCount == 0)
+        let place = try require(found)
+        expect(place.offset % VirtualFile.sectorByteCount, equals: 0)
         let range = place.offset..<place.offset + VirtualFile.sectorByteCount
-        #expect(differences(disk.read("a"), sound.read("a")) == Array(range))
-        #expect(place.offset != 5 * VirtualFile.sectorByteCount)
+        expect(differences(disk.read("a"), sound.read("a")), equals: Array(range))
+        expect(place.offset, differsFrom: 5 * VirtualFile.sectorByteCount)
     }
 }

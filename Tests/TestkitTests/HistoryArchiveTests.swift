@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Simulation
 import Testing
@@ -101,11 +102,11 @@ struct HistoryArchiveTests {
                 other.giveLateAnswers()
             }
         }
-        #expect(whole.workload.partitions.count > 50)
-        #expect(other.workload.partitions.count { !$0.history.isEmpty } < 20)
+        expect(whole.workload.partitions.count, above: 50)
+        expect(other.workload.partitions.count { !$0.history.isEmpty }, below: 20)
         for (number, partition) in other.workload.partitions.enumerated() {
             let history = try archive.history(of: number, with: partition.history)
-            #expect(history == whole.workload.partitions[number].history)
+            expect(history, equals: whole.workload.partitions[number].history)
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -5,8 +6,8 @@ import Topology
 @Suite("The bytes of the directory") struct DirectoryCodingTests {
     @Test("of commands never change", arguments: commands)
     func golden(command: DirectoryCommand, bytes: String) throws {
-        #expect(hexadecimal(command.encode()) == bytes)
-        #expect(try DirectoryCommand(decoding: command.encode()) == command)
+        expect(hexadecimal(command.encode()), equals: bytes)
+        try expect(DirectoryCommand(decoding: command.encode()), equals: command)
     }
 
     private static let commands: [(DirectoryCommand, String)] = [
@@ -116,13 +117,13 @@ import Topology
         if count > 1 { _ = directory.apply(Samples.setting("timeout", "7", number: 1)) }
         if count > 3 {
             let levels = directory.nodes.keys.map { NodeLevel(node: $0, level: 2) }
-            #expect(directory.apply(.setLevels(levels)) == .applied)
-            #expect(directory.apply(.setLevels(levels)) == .unchanged)
+            expect(directory.apply(.setLevels(levels)), equals: .applied)
+            expect(directory.apply(.setLevels(levels)), equals: .unchanged)
         }
         let bytes = directory.encode()
         let copy = try DirectoryState(decoding: bytes)
-        #expect(copy == directory && copy.stateHash() == directory.stateHash())
-        #expect(copy.shard(of: SlotID(9000)) == directory.shard(of: SlotID(9000)))
+        expect(copy == directory && copy.stateHash() == directory.stateHash())
+        expect(copy.shard(of: SlotID(9000)), equals: directory.shard(of: SlotID(9000)))
         for count in bytes.indices {
             #expect(throws: DecodingFailure.self) {
                 try DirectoryState(decoding: Array(bytes[..<count]))
@@ -135,19 +136,19 @@ import Topology
             var founding = Samples.founding(3)
             founding.plainDatabaseZero = zero
             var directory = DirectoryState()
-            #expect(directory.apply(.createCluster(founding)) == .applied)
+            expect(directory.apply(.createCluster(founding)), equals: .applied)
             let copy = try DirectoryState(decoding: directory.encode())
-            #expect(copy == directory && copy.plainDatabaseZero == zero)
-            #expect(copy.replicationFactor == 3)
+            expect(copy == directory && copy.plainDatabaseZero == zero)
+            expect(copy.replicationFactor, equals: 3)
         }
     }
 
     @Test("of a state never change") func goldenState() {
-        #expect(Samples.formed(3).stateHash() == 4_199_216_157_447_295_996)
+        expect(Samples.formed(3).stateHash(), equals: 4_199_216_157_447_295_996)
         var changed = Samples.formed(3)
         _ = changed.apply(Samples.setting("timeout", "7", number: 1))
-        #expect(changed.stateHash() == 13_517_930_830_947_575_953)
-        #expect(DirectoryState().stateHash() != Samples.registered(1).stateHash())
+        expect(changed.stateHash(), equals: 13_517_930_830_947_575_953)
+        expect(DirectoryState().stateHash(), differsFrom: Samples.registered(1).stateHash())
     }
 
     @Test("that are damaged never crash the state machine", arguments: 0..<20)
@@ -158,7 +159,7 @@ import Topology
             bytes[generator.below(bytes.count)] = UInt8(generator.below(256))
             var directory = Samples.registered(3)
             let before = directory
-            if case .refused = directory.apply(bytes) { #expect(directory == before) }
+            if case .refused = directory.apply(bytes) { expect(directory, equals: before) }
             _ = try? DirectoryState(decoding: bytes)
         }
     }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -5,27 +6,28 @@ import Topology
 @Suite("The directory's state machine") struct DirectoryStateTests {
     @Test("grows from nothing to a formed cluster") func lifetime() {
         var directory = DirectoryState()
-        #expect(!directory.isCreated && directory.epoch == 0)
-        #expect(directory.apply(.createCluster(Samples.founding(3))) == .applied)
-        #expect(directory.clusterID == ClusterID(0xC1) && directory.foundingVoterCount == 3)
+        expect(!directory.isCreated && directory.epoch == 0)
+        expect(directory.apply(.createCluster(Samples.founding(3))), equals: .applied)
+        expect(directory.clusterID == ClusterID(0xC1) && directory.foundingVoterCount == 3)
         for number in 1...4 {
             let node = NodeID(UInt64(number))
-            #expect(directory.apply(.registerNode(node, Samples.addresses(number))) == .applied)
-            #expect(directory.nodes[node]?.joinedEpoch == directory.epoch)
+            expect(
+                directory.apply(.registerNode(node, Samples.addresses(number))), equals: .applied)
+            expect(directory.nodes[node]?.joinedEpoch, equals: directory.epoch)
         }
-        #expect(directory.nodes.values.map(\.directoryReplica.rawValue) == [1, 2, 3, 4])
-        #expect(directory.shard(of: SlotID(0)) == nil && !directory.isFormed)
+        expect(directory.nodes.values.map(\.directoryReplica.rawValue), equals: [1, 2, 3, 4])
+        expect(directory.shard(of: SlotID(0)) == nil && !directory.isFormed)
 
         let plans = Placement.initialShards(on: directory.nodes.keys)
-        #expect(directory.apply(.createShards(plans)) == .applied)
-        #expect(directory.isFormed && directory.slotTable.isComplete)
-        #expect(directory.epoch == 6)
+        expect(directory.apply(.createShards(plans)), equals: .applied)
+        expect(directory.isFormed && directory.slotTable.isComplete)
+        expect(directory.epoch, equals: 6)
         let isRight = (0..<UInt16(SlotID.count)).allSatisfy { slot in
             let shard = directory.shard(of: SlotID(slot))
             let owned = shard.map { directory.slots(of: $0) } ?? []
             return owned.contains { $0 ~= slot } && directory.slotEpoch(of: SlotID(slot)) == 6
         }
-        #expect(isRight)
+        expect(isRight)
     }
 
     @Test("gives every replica of a cluster another id") func replicas() {
@@ -33,45 +35,47 @@ import Topology
         let ids =
             directory.nodes.values.map(\.directoryReplica)
             + directory.shards.values.flatMap { $0.replicas.map(\.replica) }
-        #expect(ids.sorted() == (1..<directory.nextReplica).map { ReplicaID($0) })
+        expect(ids.sorted(), equals: (1..<directory.nextReplica).map { ReplicaID($0) })
     }
 
     @Test("is unchanged by what it holds already") func idempotence() {
         var directory = Samples.formed(3)
         let before = directory
-        #expect(directory.apply(.createCluster(Samples.founding(3))) == .unchanged)
-        #expect(directory.apply(.registerNode(NodeID(2), Samples.addresses(2))) == .unchanged)
-        #expect(directory.apply(.updateAddresses(NodeID(2), Samples.addresses(2))) == .unchanged)
+        expect(directory.apply(.createCluster(Samples.founding(3))), equals: .unchanged)
+        expect(directory.apply(.registerNode(NodeID(2), Samples.addresses(2))), equals: .unchanged)
+        expect(
+            directory.apply(.updateAddresses(NodeID(2), Samples.addresses(2))), equals: .unchanged)
         let leaders = directory.shards.values.map {
             PreferredLeader(shard: $0.id, node: $0.preferredLeader)
         }
-        #expect(directory.apply(.setPreferredLeaders(leaders)) == .unchanged)
-        #expect(directory == before)
+        expect(directory.apply(.setPreferredLeaders(leaders)), equals: .unchanged)
+        expect(directory, equals: before)
     }
 
     @Test("takes new addresses and preferred leaders") func updates() throws {
         var directory = Samples.formed(3)
         let epoch = directory.epoch
-        #expect(directory.apply(.updateAddresses(NodeID(2), Samples.addresses(9))) == .applied)
-        #expect(directory.nodes[NodeID(2)]?.peer == Samples.addresses(9).peer)
-        let shard = try #require(directory.shards.values.first)
-        let other = try #require(shard.replicas.last { $0.node != shard.preferredLeader })
+        expect(directory.apply(.updateAddresses(NodeID(2), Samples.addresses(9))), equals: .applied)
+        expect(directory.nodes[NodeID(2)]?.peer, equals: Samples.addresses(9).peer)
+        let shard = try require(directory.shards.values.first)
+        let other = try require(shard.replicas.last { $0.node != shard.preferredLeader })
         let wish = PreferredLeader(shard: shard.id, node: other.node)
-        #expect(directory.apply(.setPreferredLeaders([wish])) == .applied)
-        #expect(directory.shards[shard.id]?.preferredLeader == other.node)
-        #expect(directory.epoch == epoch + 2)
+        expect(directory.apply(.setPreferredLeaders([wish])), equals: .applied)
+        expect(directory.shards[shard.id]?.preferredLeader, equals: other.node)
+        expect(directory.epoch, equals: epoch + 2)
     }
 
     @Test("removes an idle node for good") func removal() {
         var directory = Samples.formed(3)
         let spare = NodeID(77)
-        #expect(directory.apply(.registerNode(spare, Samples.addresses(7))) == .applied)
-        #expect(directory.apply(.removeNode(spare)) == .applied)
-        #expect(directory.apply(.removeNode(spare)) == .unchanged)
-        #expect(directory.nodes[spare] == nil && directory.removedNodes == [spare])
+        expect(directory.apply(.registerNode(spare, Samples.addresses(7))), equals: .applied)
+        expect(directory.apply(.removeNode(spare)), equals: .applied)
+        expect(directory.apply(.removeNode(spare)), equals: .unchanged)
+        expect(directory.nodes[spare] == nil && directory.removedNodes == [spare])
         let again = directory.apply(.registerNode(spare, Samples.addresses(7)))
-        #expect(
-            again == .refused("node \(spare) was removed; start it with an empty data directory"))
+        expect(
+            again,
+            equals: .refused("node \(spare) was removed; start it with an empty data directory"))
     }
 
     @Test("has the highest level that all nodes have known, and it never falls") func levels() {
@@ -79,15 +83,15 @@ import Topology
         let nodes = directory.nodes.keys
         func set(_ levels: [UInt16]) {
             let changes = zip(nodes, levels).map { NodeLevel(node: $0, level: $1) }
-            #expect(directory.apply(.setLevels(changes)) == .applied)
+            expect(directory.apply(.setLevels(changes)), equals: .applied)
         }
-        #expect(directory.level == 1 && directory.formatLevel == 1)
+        expect(directory.level == 1 && directory.formatLevel == 1)
         set([2, 3])
-        #expect(directory.level == 1 && directory.formatLevel == 2)
+        expect(directory.level == 1 && directory.formatLevel == 2)
         set([3, 3, 2])
-        #expect(directory.level == 2)
+        expect(directory.level, equals: 2)
         set([1])
-        #expect(directory.level == 2 && directory.nodes[nodes[0]]?.level == 1)
+        expect(directory.level == 2 && directory.nodes[nodes[0]]?.level == 1)
     }
 
     @Test("doesn't pass over a command that it can't read") func unknownCommand() {
@@ -97,15 +101,15 @@ import Topology
             Issue.record("the command was taken")
             return
         }
-        #expect(directory == before)
+        expect(directory, equals: before)
     }
 
     @Test("refuses what isn't valid and stays as it was", arguments: invalid)
     func refusal(command: DirectoryCommand, reason: String) {
         var directory = Samples.formed(3)
         let before = directory
-        #expect(directory.apply(command.encode()) == .refused(reason))
-        #expect(directory == before)
+        expect(directory.apply(command.encode()), equals: .refused(reason))
+        expect(directory, equals: before)
     }
 
     private static let invalid: [(DirectoryCommand, String)] = [
@@ -138,8 +142,8 @@ import Topology
     func unsoundPlans(plans: [ShardPlan], reason: String) {
         var directory = Samples.registered(3)
         let before = directory
-        #expect(directory.apply(.createShards(plans)) == .refused(reason))
-        #expect(directory == before)
+        expect(directory.apply(.createShards(plans)), equals: .refused(reason))
+        expect(directory, equals: before)
     }
 
     private static let unsound: [([ShardPlan], String)] = [
@@ -177,17 +181,17 @@ import Topology
     @Test("creates a cluster only from sound founders") func badFounding() {
         var founding = Samples.founding(3)
         var directory = DirectoryState()
-        #expect(
-            directory.apply(.registerNode(NodeID(1), Samples.addresses(1)))
-                == .refused("the cluster is not created yet"))
+        expect(
+            directory.apply(.registerNode(NodeID(1), Samples.addresses(1))),
+            equals: .refused("the cluster is not created yet"))
         founding.founders[2].node = NodeID(1)
         let reason = "founders are not distinct nodes with replicas 1 to 3"
-        #expect(directory.apply(.createCluster(founding)) == .refused(reason))
+        expect(directory.apply(.createCluster(founding)), equals: .refused(reason))
         founding.founders = []
-        #expect(
-            directory.apply(.createCluster(founding))
-                == .refused("founders are not distinct nodes with replicas 1 to 0"))
-        #expect(directory == DirectoryState())
+        expect(
+            directory.apply(.createCluster(founding)),
+            equals: .refused("founders are not distinct nodes with replicas 1 to 0"))
+        expect(directory, equals: DirectoryState())
     }
 
     @Test("keeps slots of changing owners apart", arguments: 0..<8)
@@ -207,11 +211,11 @@ import Topology
         let found = (0..<SlotID.count).map {
             table.range(of: SlotID(UInt16($0)))?.shard.rawValue ?? 0
         }
-        #expect(found == model)
+        expect(found, equals: model)
         for shard in 1...4 {
             let owned = table.slots(of: GroupID(UInt32(shard))).flatMap { Array($0) }
-            #expect(owned == model.indices.filter { model[$0] == shard }.map { UInt16($0) })
+            expect(owned, equals: model.indices.filter { model[$0] == shard }.map { UInt16($0) })
         }
-        #expect(table.isComplete == !model.contains(0))
+        expect(table.isComplete, equals: !model.contains(0))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -7,60 +8,60 @@ import Topology
     func calm(seedCount: Int, extraCount: Int) throws {
         var world = FoundingWorld(seedCount: seedCount, extraCount: extraCount, seed: 7)
         world.run(milliseconds: 5000)
-        #expect(world.violations.isEmpty)
-        let memberships = try world.members.map { try #require($0) }
-        #expect(world.clusters.count == 1)
-        #expect(memberships.allSatisfy { $0.founders == memberships[0].founders })
-        #expect(memberships[0].founders.count == seedCount)
+        expect(world.violations.isEmpty)
+        let memberships = try world.members.map { try require($0) }
+        expect(world.clusters.count, equals: 1)
+        expect(memberships.allSatisfy { $0.founders == memberships[0].founders })
+        expect(memberships[0].founders.count, equals: seedCount)
         let replicas = memberships.map(\.replica.rawValue).sorted()
-        #expect(replicas == (1...UInt64(seedCount + extraCount)).map { $0 })
+        expect(replicas, equals: (1...UInt64(seedCount + extraCount)).map { $0 })
         for membership in memberships[..<seedCount] {
-            #expect(membership.founders.contains { $0.replica == membership.replica })
+            expect(membership.founders.contains { $0.replica == membership.replica })
         }
-        #expect(world.machines.allSatisfy { $0.joinedCount == 1 })
+        expect(world.machines.allSatisfy { $0.joinedCount == 1 })
     }
 
     @Test("takes under a second once all seeds are up") func speed() {
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 1, maxStartMilliseconds: 1)
         world.run(milliseconds: 1000)
-        #expect(world.members.allSatisfy { $0 != nil })
+        expect(world.members.allSatisfy { $0 != nil })
     }
 
     @Test("needs every seed of the list") func unanimity() {
         var world = FoundingWorld(seedCount: 3, extraCount: 1, seed: 3)
         world.crash(2, downMilliseconds: 30_000)
         world.run(milliseconds: 25_000)
-        #expect(world.clusters.isEmpty)
+        expect(world.clusters.isEmpty)
         let expected =
             "no answer from machine2:17000, 1 of 3 seeds: bootstrap requires all of them. "
             + "If one is permanently lost, replace it in cluster.seeds on every node. "
             + "If it is running, check that its address has the port of listen.peer"
-        #expect(world.machines[0].problems == [expected])
+        expect(world.machines[0].problems, equals: [expected])
         world.run(milliseconds: 10_000)
-        #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
+        expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
     }
 
     @Test("needs seeds that want the same database 0, and names both values") func databaseZero() {
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 3)
         world.set(.sharded, at: 2)
         world.run(milliseconds: 10_000)
-        #expect(world.clusters.isEmpty)
+        expect(world.clusters.isEmpty)
         let ending = "and this node \"whole\": all initial members need the same value"
-        #expect(
-            world.machines[0].problems
-                == ["machine2:17000 has plain.database0 = \"sharded\", " + ending])
-        #expect(world.machines[2].problems.first?.contains("this node \"sharded\"") == true)
+        expect(
+            world.machines[0].problems,
+            equals: ["machine2:17000 has plain.database0 = \"sharded\", " + ending])
+        expect(world.machines[2].problems.first?.contains("this node \"sharded\""), equals: true)
         world.set(.whole(0), at: 2)
         world.crash(2, downMilliseconds: 100)
         world.run(milliseconds: 5000)
-        #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
+        expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
     }
 
     @Test("takes in a node that wants another database 0 than the cluster has") func otherZero() {
         var world = FoundingWorld(seedCount: 3, extraCount: 1, seed: 3)
         world.set(.sharded, at: 3)
         world.run(milliseconds: 10_000)
-        #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
+        expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
     }
 
     @Test(
@@ -72,10 +73,10 @@ import Topology
         trouble(&world, canWipe: false)
         world.heal()
         world.run(milliseconds: 8000)
-        #expect(world.violations.isEmpty)
-        #expect(world.clusters.count == 1)
-        #expect(world.members.allSatisfy { $0 != nil })
-        #expect(world.directories.count == 1)
+        expect(world.violations.isEmpty)
+        expect(world.clusters.count, equals: 1)
+        expect(world.members.allSatisfy { $0 != nil })
+        expect(world.directories.count, equals: 1)
     }
 
     @Test(
@@ -91,12 +92,12 @@ import Topology
         if !stuck.isEmpty {
             // A promise that can't be kept any more. The log says what to do: do it.
             let problems = world.machines.flatMap(\.problems)
-            #expect(problems.contains { $0.contains("remove the data directories") })
+            expect(problems.contains { $0.contains("remove the data directories") })
             for index in stuck { world.wipe(index, downMilliseconds: 100) }
             world.run(milliseconds: 8000)
         }
-        #expect(world.violations.isEmpty)
-        #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
+        expect(world.violations.isEmpty)
+        expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
     }
 
     /// Ten seconds of loss, delay, partitions, crashes and, if told, emptied folders.
@@ -125,8 +126,8 @@ import Topology
         let founders = world.members[0]?.founders
         world.wipe(1, downMilliseconds: 500)
         world.run(milliseconds: 4000)
-        #expect(world.members[1]?.replica == ReplicaID(4))
-        #expect(world.members[1]?.founders == founders && world.clusters.count == 1)
+        expect(world.members[1]?.replica, equals: ReplicaID(4))
+        expect(world.members[1]?.founders == founders && world.clusters.count == 1)
     }
 
     @Test("keeps a promise when the list is taken away") func keptPromise() {
@@ -139,10 +140,10 @@ import Topology
         world.list([], at: 0)
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 5000)
-        #expect(world.members[0] == nil)
+        expectNil(world.members[0])
         world.heal()
         world.run(milliseconds: 2000)
-        #expect(world.members[0]?.founders.count == 2 && world.clusters.count == 1)
+        expect(world.members[0]?.founders.count == 2 && world.clusters.count == 1)
     }
 
     private func isPromised(_ file: [UInt8]) -> Bool {
@@ -157,9 +158,9 @@ import Topology
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 2)
         world.list(world.machines[0].seeds.filter { $0.host != "machine2" }, at: 0)
         world.run(milliseconds: 12_000)
-        #expect(world.clusters.isEmpty)
-        #expect(world.machines.allSatisfy { $0.file.map(isPromised) == false })
-        #expect(world.machines[0].problems.contains { $0.contains("sees other seeds") })
+        expect(world.clusters.isEmpty)
+        expect(world.machines.allSatisfy { $0.file.map(isPromised) == false })
+        expect(world.machines[0].problems.contains { $0.contains("sees other seeds") })
     }
 
     @Test("names the seed that waits for a server which isn't there") func mistypedSeed() {
@@ -167,19 +168,19 @@ import Topology
         let addresses = world.machines.map(\.address)
         world.list([addresses[0], Address(host: "nowhere", port: 1), addresses[2]], at: 2)
         world.run(milliseconds: 12_000)
-        #expect(world.clusters.isEmpty)
+        expect(world.clusters.isEmpty)
         let problems = world.machines.map(\.problems)
         let text = "\(addresses[2]) is not contacting this node"
-        #expect(problems[1].contains { $0.hasPrefix(text) }, "\(problems)")
-        #expect(
+        expect(problems[1].contains { $0.hasPrefix(text) }, "\(problems)")
+        expect(
             problems[0].contains { $0.hasPrefix("not all seeds find each other") }, "\(problems)")
-        #expect(world.machines[2].problems.contains { $0.contains("no answer from nowhere:1") })
+        expect(world.machines[2].problems.contains { $0.contains("no answer from nowhere:1") })
     }
 
     @Test("refuses a folder that forgot its promise") func forgotten() throws {
         var world = FoundingWorld(seedCount: 2, extraCount: 0, seed: 4)
         world.run(milliseconds: 4000)
-        let node = try #require(world.machines[0].founding?.node)
+        let node = try require(world.machines[0].founding?.node)
         let settings = FoundingSettings(
             cluster: ClusterSettings(name: "demo", seeds: world.machines[0].seeds),
             addresses: Samples.addresses(1))
@@ -195,7 +196,7 @@ import Topology
             Issue.record("no question in \(effects)")
             return
         }
-        let membership = try #require(world.members[1])
+        let membership = try require(world.members[1])
         let answer = FoundingMessage.Answer(
             nonce: question.nonce, sender: NodeID(99), name: "demo", seen: nil, promise: nil,
             clusterID: membership.clusterID, founders: membership.founders, replica: nil)
@@ -207,6 +208,6 @@ import Topology
             Issue.record("no stop in \(effects)")
             return
         }
-        #expect(text.contains("a stale copy was restored"))
+        expect(text.contains("a stale copy was restored"))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -62,7 +63,7 @@ struct GrowingCluster {
     /// Begins what can begin.
     mutating func begin() -> [ReplicaMove] {
         let starting = plan.starting
-        for move in starting { #expect(apply(move.command) == .applied) }
+        for move in starting { expect(apply(move.command), equals: .applied) }
         moves += starting
         return starting
     }
@@ -76,8 +77,8 @@ struct GrowingCluster {
     /// Splits until no shard is to split.
     mutating func split() {
         while case let splits = plan.splits, !splits.isEmpty {
-            #expect(plan.starting.isEmpty)
-            for split in splits { #expect(apply(split.command) == .applied) }
+            expect(plan.starting.isEmpty)
+            for split in splits { expect(apply(split.command), equals: .applied) }
             for split in directory.splits.values { apply(.confirmSplit(child: split.child)) }
         }
     }
@@ -89,7 +90,7 @@ struct GrowingCluster {
     mutating func settle() -> Int {
         let before = moves.count
         while moves.count < before + 5000, !begin().isEmpty { confirm() }
-        #expect(plan.starting.isEmpty, "the moves don't end")
+        expect(plan.starting.isEmpty, "the moves don't end")
         return moves.count - before
     }
 

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -8,16 +9,16 @@ import Topology
     @Test("nodes may leave until too few would be left")
     func leaving() {
         var cluster = GrowingCluster(5)
-        #expect(cluster.apply(.leaveNode(Self.node(1), successor: nil)) == .applied)
-        #expect(cluster.apply(.leaveNode(Self.node(1), successor: nil)) == .unchanged)
-        #expect(cluster.apply(.leaveNode(Self.node(2), successor: nil)) == .applied)
-        #expect(
-            cluster.apply(.leaveNode(Self.node(3), successor: nil))
-                == .refused(
-                    "only 2 nodes would be left, and each shard has 3 replicas on different nodes. Start another node first"
-                ))
-        #expect(cluster.apply(.keepNode(Self.node(2))) == .applied)
-        #expect(cluster.apply(.leaveNode(Self.node(3), successor: nil)) == .applied)
+        expect(cluster.apply(.leaveNode(Self.node(1), successor: nil)), equals: .applied)
+        expect(cluster.apply(.leaveNode(Self.node(1), successor: nil)), equals: .unchanged)
+        expect(cluster.apply(.leaveNode(Self.node(2), successor: nil)), equals: .applied)
+        expect(
+            cluster.apply(.leaveNode(Self.node(3), successor: nil)),
+            equals: .refused(
+                "only 2 nodes would be left, and each shard has 3 replicas on different nodes. Start another node first"
+            ))
+        expect(cluster.apply(.keepNode(Self.node(2))), equals: .applied)
+        expect(cluster.apply(.leaveNode(Self.node(3), successor: nil)), equals: .applied)
     }
 
     @Test("a successor isn't kept waiting by shards of which no copy is left")
@@ -27,8 +28,8 @@ import Topology
         for number in 1...3 { cluster.facts.nodes[Self.node(number)]?.presence = .away }
         cluster.apply(.leaveNode(Self.node(1), successor: new))
         let moves = cluster.plan.moves.filter { $0.reason == .replacement }
-        #expect(moves.count == 8)
-        #expect(
+        expect(moves.count, equals: 8)
+        expect(
             moves.allSatisfy {
                 cluster.directory.shards[$0.shard]?.replica(on: Self.node(4)) != nil
             })
@@ -40,7 +41,7 @@ import Topology
         cluster.apply(.giveUpNode(Self.node(1)))
         for successor in [nil, Self.node(2), nil] {
             cluster.apply(.leaveNode(Self.node(1), successor: successor))
-            #expect(cluster.apply(.keepNode(Self.node(1))) != .applied)
+            expect(cluster.apply(.keepNode(Self.node(1))), differsFrom: .applied)
         }
     }
 
@@ -50,40 +51,44 @@ import Topology
     func cancelling() throws {
         var cluster = GrowingCluster(3, shardCount: 1)
         let new = cluster.add()
-        let before = try #require(cluster.directory.shards.values.first)
+        let before = try require(cluster.directory.shards.values.first)
         cluster.apply(
             .moveReplica(
                 before.id, leaving: before.replicas[0].replica, to: before.replicas[0].node))
         cluster.apply(.moveReplica(before.id, leaving: before.replicas[1].replica, to: new))
-        let coming = try #require(cluster.directory.shards[before.id]?.coming)
-        #expect(cluster.apply(.cancelMove(before.id, coming: coming[0].replica)) != .applied)
-        #expect(cluster.apply(.cancelMove(before.id, coming: coming[1].replica)) == .applied)
-        #expect(
-            cluster.directory.shards[before.id]?.target == before.replicas.dropFirst() + [coming[0]]
+        let coming = try require(cluster.directory.shards[before.id]?.coming)
+        expect(
+            cluster.apply(.cancelMove(before.id, coming: coming[0].replica)), differsFrom: .applied)
+        expect(cluster.apply(.cancelMove(before.id, coming: coming[1].replica)), equals: .applied)
+        expect(
+            cluster.directory.shards[before.id]?.target,
+            equals: before.replicas.dropFirst() + [coming[0]]
         )
-        #expect(cluster.apply(.cancelMove(before.id, coming: coming[1].replica)) != .applied)
+        expect(
+            cluster.apply(.cancelMove(before.id, coming: coming[1].replica)), differsFrom: .applied)
     }
 
     @Test("a shard gets no more copies than the replication factor")
     func adding() {
         var cluster = GrowingCluster(3)
         let new = cluster.add()
-        #expect(
-            cluster.apply(.addReplica(GroupID(1), to: new))
-                == .refused("shard 1 has all its replicas"))
+        expect(
+            cluster.apply(.addReplica(GroupID(1), to: new)),
+            equals: .refused("shard 1 has all its replicas"))
     }
 
     @Test("format 5 is used only for labels and removals, and keeps them")
     func format() throws {
         var cluster = GrowingCluster(4)
-        #expect(cluster.directory.encode()[0] == 4)
+        expect(cluster.directory.encode()[0], equals: 4)
         for command: DirectoryCommand in [
             .leaveNode(Self.node(2), successor: nil),
             .describeNode(Self.node(3), NodeLabels(zone: "b", weight: 0)),
         ] {
             cluster.apply(command)
-            #expect(cluster.directory.encode()[0] == 5)
-            #expect(try DirectoryState(decoding: cluster.directory.encode()) == cluster.directory)
+            expect(cluster.directory.encode()[0], equals: 5)
+            try expect(
+                DirectoryState(decoding: cluster.directory.encode()), equals: cluster.directory)
         }
     }
 }
@@ -125,8 +130,8 @@ import Topology
         var (leaders, loads) = (Self.preferred(directory), ShardLoads())
         let hot = Array(leaders.keys.filter { leaders[$0] == NodeID(1) }.prefix(3))
         Self.measure(&loads, directory) { hot.contains($0) ? 50_000 : 100 }
-        #expect(Self.settle(&leaders, directory, loads) < 10)
-        #expect(Set(hot.map { leaders[$0] }).count == 3)
+        expect(Self.settle(&leaders, directory, loads), below: 10)
+        expect(Set(hot.map { leaders[$0] }).count, equals: 3)
     }
 
     @Test(
@@ -140,7 +145,7 @@ import Topology
             Self.measure(&loads, directory) { _ in
                 level * (70 + generator.below(61)) / 100 + generator.below(300)
             }
-            #expect(Self.settle(&leaders, directory, loads) == 0)
+            expect(Self.settle(&leaders, directory, loads), equals: 0)
         }
     }
 
@@ -153,7 +158,7 @@ import Topology
             .directory
         var (leaders, loads) = (Self.preferred(directory), ShardLoads())
         Self.measure(&loads, directory) { _ in 1 << generator.below(17) }
-        #expect(Self.settle(&leaders, directory, loads) <= 2 * directory.shards.count)
+        expect(Self.settle(&leaders, directory, loads), atMost: 2 * directory.shards.count)
     }
 
     @Test("a node of double weight leads twice as many")
@@ -161,7 +166,8 @@ import Topology
         let directory = GrowingCluster(3, labels: [NodeLabels(weight: 2)]).directory
         var leaders = Self.preferred(directory)
         _ = Self.settle(&leaders, directory, ShardLoads())
-        #expect(
-            directory.nodes.keys.map { node in leaders.values.count { $0 == node } } == [8, 4, 4])
+        expect(
+            directory.nodes.keys.map { node in leaders.values.count { $0 == node } },
+            equals: [8, 4, 4])
     }
 }

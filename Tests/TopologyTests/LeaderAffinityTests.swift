@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -26,7 +27,7 @@ import Testing
     @Test("two thirds in two windows win the preference, and half keeps it") func hysteresis() {
         var affinity = Affinity()
         let found = Self.preferences([[30, 70], [30, 70], [45, 55], [60, 40]], &affinity)
-        #expect(found == [nil, NodeID(2), NodeID(2), nil])
+        expect(found, equals: [nil, NodeID(2), NodeID(2), nil])
     }
 
     @Test(
@@ -34,12 +35,12 @@ import Testing
         arguments: [[[400, 350, 250], [600, 200, 200]], [[900, 0], [0, 900]], [[10], [15]]])
     func noPreference(windows: [[Int]]) {
         var affinity = Affinity()
-        #expect(Self.preferences(windows + windows + windows, &affinity).allSatisfy { $0 == nil })
+        expect(Self.preferences(windows + windows + windows, &affinity).allSatisfy { $0 == nil })
     }
 
     @Test("a small client doesn't steer a shard that proxies keep busy") func otherLoad() {
         var affinity = Affinity()
-        #expect(Self.preferences([[100], [100]], otherRate: 50_000, &affinity) == [nil, nil])
+        expect(Self.preferences([[100], [100]], otherRate: 50_000, &affinity), equals: [nil, nil])
     }
 
     @Test("a preference outlasts a short pause, but not a long one or other load") func pause() {
@@ -47,10 +48,10 @@ import Testing
         _ = Self.preferences([[100], [100]], &affinity)
         var (busy, forgetful) = (affinity, affinity)
         forgetful.forget(Self.shard)
-        #expect(forgetful.preferredLeaders.isEmpty)
+        expect(forgetful.preferredLeaders.isEmpty)
         let found = Self.preferences(Array(repeating: [0], count: 60), &affinity)
-        #expect(found[10] == NodeID(1) && found[59] == nil)
-        #expect(Self.preferences([[0]], otherRate: 50_000, &busy) == [nil])
+        expect(found[10] == NodeID(1) && found[59] == nil)
+        expect(Self.preferences([[0]], otherRate: 50_000, &busy), equals: [nil])
     }
 
     @Test("the balancer moves a shard to its preferred leader, and evens out the others")
@@ -58,7 +59,7 @@ import Testing
         let directory = Samples.formed(3)
         var leaders = SortedMap<GroupID, NodeID>()
         for shard in directory.shards.values { leaders[shard.id] = shard.preferredLeader }
-        let node = try #require(directory.nodes.keys.first { $0 != leaders[Self.shard] })
+        let node = try require(directory.nodes.keys.first { $0 != leaders[Self.shard] })
         var policy = LeaderPolicy()
         policy.clientNodes[Self.shard] = node
         func moves(among alive: [NodeID]) -> [LeaderMove] {
@@ -66,10 +67,10 @@ import Testing
                 directory: directory, leaders: leaders, aliveNodes: alive, policy: policy,
                 limit: 2)
         }
-        #expect(moves(among: directory.nodes.keys.filter { $0 != node }).isEmpty)
+        expect(moves(among: directory.nodes.keys.filter { $0 != node }).isEmpty)
         for move in moves(among: directory.nodes.keys) { leaders[move.shard] = move.to }
-        #expect(leaders[Self.shard] == node && moves(among: directory.nodes.keys).isEmpty)
+        expect(leaders[Self.shard] == node && moves(among: directory.nodes.keys).isEmpty)
         let counts = directory.nodes.keys.map { node in leaders.values.count { $0 == node } }
-        #expect(counts.sorted() == [5, 5, 6])
+        expect(counts.sorted(), equals: [5, 5, 6])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -34,7 +35,7 @@ import Topology
             for move in moves { leaders[move.shard] = move.to }
             all += moves
         }
-        #expect(all.count <= 16)
+        expect(all.count, atMost: 16)
         return (
             directory.nodes.keys.map { node in leaders.values.count { $0 == node } },
             all.first?.reason
@@ -42,21 +43,21 @@ import Topology
     }
 
     @Test("a distant node leads nothing, also while a near one is down") func distant() {
-        #expect(settle(policy([2, 70, 70])) == ([8, 8, 0], .distance))
-        #expect(settle(policy([2, 70, 70]), without: NodeID(1)) == ([0, 16, 0], .distance))
+        expect(settle(policy([2, 70, 70])) == ([8, 8, 0], .distance))
+        expect(settle(policy([2, 70, 70]), without: NodeID(1)) == ([0, 16, 0], .distance))
     }
 
     @Test(
         "equal, similar or unknown distances move nothing",
         arguments: [[70, 70, 70], [2, 11, 11], [60, 80, 85], [2, 70, nil]])
-    func equal(trips: [Int?]) { #expect(settle(policy(trips)) == ([6, 5, 5], nil)) }
+    func equal(trips: [Int?]) { expect(settle(policy(trips)) == ([6, 5, 5], nil)) }
 
     @Test("the setting outranks clients and distance, until its zone is down") func setting() {
         var policy = policy([2, 70, 70])
         policy.zones = ["c"]
         policy.clientNodes[GroupID(1)] = NodeID(1)
-        #expect(settle(policy) == ([0, 0, 16], .zoneSetting))
-        #expect(settle(policy, without: NodeID(3)).0 == [8, 8, 0])
+        expect(settle(policy) == ([0, 0, 16], .zoneSetting))
+        expect(settle(policy, without: NodeID(3)).0, equals: [8, 8, 0])
     }
 
     @Test("a shard follows its clients' zone if their node has no replica, even to a distant one")
@@ -64,6 +65,6 @@ import Topology
         var policy = policy([2, 70, 70])
         policy.clientNodes[GroupID(1)] = NodeID(9)
         policy.clientZones[GroupID(1)] = "c"
-        #expect(settle(policy).0[2] == 1)
+        expect(settle(policy).0[2], equals: 1)
     }
 }

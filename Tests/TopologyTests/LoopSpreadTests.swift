@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -24,7 +25,7 @@ import Topology
             for move in moves { leaders[move.shard] = move.to }
             return moves.isEmpty
         }
-        #expect(hasEnded)
+        expect(hasEnded)
         return directory.nodes.keys.map { node in leaders.keys.filter { leaders[$0] == node } }
     }
 
@@ -32,10 +33,10 @@ import Topology
         let (directory, loopCount) = (cluster.directory, cluster.facts.loopCount)
         let led = led(directory, loopCount: loopCount)
         let leadingLoops = led.map { Set($0.map { $0.loop(of: loopCount) }).count }
-        #expect(leadingLoops.allSatisfy { $0 == loopCount }, "\(leadingLoops)")
+        expect(leadingLoops.allSatisfy { $0 == loopCount }, "\(leadingLoops)")
         let slots = led.map { $0.flatMap(directory.slots(of:)).reduce(0) { $0 + $1.count } }
-        #expect(Double((slots.max() ?? 0) * slots.count) / 16384 <= 1.2, "\(slots)")
-        #expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
+        expect(Double((slots.max() ?? 0) * slots.count) / 16384, atMost: 1.2, "\(slots)")
+        expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
     }
 
     @Test("as a cluster grows", arguments: [([3], 8), ([6], 4), ([9, 24], 8), ([12], 6)])
@@ -47,7 +48,7 @@ import Topology
             Self.rest(&cluster)
             Self.check(cluster)
             let sets = Set(cluster.directory.shards.values.map { $0.replicas.map(\.node).sorted() })
-            #expect(sets.count == size / 3)
+            expect(sets.count, equals: size / 3)
         }
     }
 
@@ -67,7 +68,7 @@ import Topology
         cluster.byteCounts[1] = 100 << 30
         for number in 3..<9 { cluster.add(Self.zone(number)) }
         Self.rest(&cluster)
-        #expect(cluster.copyCounts.count { $0 <= 8 } == 3, "\(cluster.copyCounts)")
+        expect(cluster.copyCounts.count { $0 <= 8 }, equals: 3, "\(cluster.copyCounts)")
     }
 
     @Test(
@@ -75,6 +76,6 @@ import Topology
     func noSplits(shardsPerNode: Int, loopCount: Int) {
         var cluster = GrowingCluster(3, shardCount: 4 + loopCount)
         (cluster.facts.shardsPerNode, cluster.facts.loopCount) = (shardsPerNode, loopCount)
-        #expect(cluster.plan.splits.isEmpty)
+        expect(cluster.plan.splits.isEmpty)
     }
 }

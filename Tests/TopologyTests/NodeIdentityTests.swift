@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -30,7 +31,8 @@ import Topology
     @Test("of version 1 is still read", arguments: files)
     func versionOne(phase: NodeIdentity.Phase, bytes: String) throws {
         let identity = NodeIdentity(node: NodeID(7), clusterName: "demo", phase: phase)
-        #expect(try NodeIdentity(decoding: Self.bytes(of: bytes), clusterName: "demo") == identity)
+        try expect(
+            NodeIdentity(decoding: Self.bytes(of: bytes), clusterName: "demo"), equals: identity)
     }
 
     private static func bytes(of hexadecimal: String) -> [UInt8] {
@@ -45,13 +47,13 @@ import Topology
         for number in [5, 6] as [UInt64] { identity.starts.begin(number) }
         identity.starts.countMinute()
         identity.peers[NodeID(3)] = ProcessStart(ordinal: 4, number: 9, minutes: 2)
-        #expect(
-            hexadecimal(identity.encode())
-                == "4d4152544c455421020007000000000000000400000064656d6f01"
+        expect(
+            hexadecimal(identity.encode()),
+            equals: "4d4152544c455421020007000000000000000400000064656d6f01"
                 + "0200000000000000" + "050000000000000000000000" + "060000000000000001000000"
                 + "01000000" + "0300000000000000" + "0400000000000000090000000000000002000000"
                 + "ccbe83e3")
-        #expect(try NodeIdentity(decoding: identity.encode(), clusterName: "demo") == identity)
+        try expect(NodeIdentity(decoding: identity.encode(), clusterName: "demo"), equals: identity)
     }
 
     @Test("is refused when a bit is wrong or bytes are missing", arguments: files)
@@ -73,7 +75,7 @@ import Topology
 
     @Test("takes the configured name until bootstrap begins") func renaming() throws {
         let bytes = NodeIdentity(node: NodeID(7), clusterName: "demo").encode()
-        #expect(try NodeIdentity(decoding: bytes, clusterName: "prod").clusterName == "prod")
+        try expect(NodeIdentity(decoding: bytes, clusterName: "prod").clusterName, equals: "prod")
     }
 
     @Test("says why it is refused") func reasons() {
@@ -94,10 +96,10 @@ import Topology
             seeds: Self.set.seeds.map {
                 FoundingSet.Seed(address: Address(host: "elsewhere", port: 5), node: $0.node)
             })
-        #expect(moved.digest == Self.set.digest && moved.clusterID == Self.set.clusterID)
+        expect(moved.digest == Self.set.digest && moved.clusterID == Self.set.clusterID)
         let renamed = FoundingSet(name: "other", seeds: Self.set.seeds)
-        #expect(renamed.digest != Self.set.digest && renamed.clusterID != Self.set.clusterID)
-        #expect(Self.set.membership(of: NodeID(7))?.replica == ReplicaID(2))
-        #expect(Self.set.membership(of: NodeID(8)) == nil)
+        expect(renamed.digest != Self.set.digest && renamed.clusterID != Self.set.clusterID)
+        expect(Self.set.membership(of: NodeID(7))?.replica, equals: ReplicaID(2))
+        expectNil(Self.set.membership(of: NodeID(8)))
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -5,16 +6,17 @@ import Topology
 @Suite("Parameters in the directory") struct ParameterTests {
     @Test("a change is made once, however often it is proposed") func once() {
         var directory = Samples.registered(3)
-        #expect(directory.apply(Samples.setting("timeout", "7", number: 1)) == .applied)
-        #expect(directory.apply(Samples.setting("timeout", "8", number: 2)) == .applied)
-        #expect(directory.apply(Samples.setting("timeout", "7", number: 1)) == .unchanged)
-        #expect(directory.apply(Samples.setting("timeout", "8", number: 2)) == .unchanged)
-        #expect(directory.parameters["timeout"] == "8")
+        expect(directory.apply(Samples.setting("timeout", "7", number: 1)), equals: .applied)
+        expect(directory.apply(Samples.setting("timeout", "8", number: 2)), equals: .applied)
+        expect(directory.apply(Samples.setting("timeout", "7", number: 1)), equals: .unchanged)
+        expect(directory.apply(Samples.setting("timeout", "8", number: 2)), equals: .unchanged)
+        expect(directory.parameters["timeout"], equals: "8")
         // Another process of the node begins anew; so does another node.
-        #expect(
-            directory.apply(Samples.setting("timeout", "9", process: 4, number: 1)) == .applied)
-        #expect(directory.apply(Samples.setting("save", "", number: 1, node: 2)) == .applied)
-        #expect(directory.parameters["timeout"] == "9" && directory.parameters["save"] == "")
+        expect(
+            directory.apply(Samples.setting("timeout", "9", process: 4, number: 1)),
+            equals: .applied)
+        expect(directory.apply(Samples.setting("save", "", number: 1, node: 2)), equals: .applied)
+        expect(directory.parameters["timeout"] == "9" && directory.parameters["save"] == "")
     }
 
     @Test("what makes no sense changes nothing")
@@ -33,14 +35,14 @@ import Topology
                 continue
             }
         }
-        #expect(directory == before)
+        expect(directory, equals: before)
     }
 
     @Test("a node that is removed leaves no mark") func removal() {
         var directory = Samples.registered(3)
         _ = directory.apply(Samples.setting("timeout", "7", number: 1, node: 3))
-        #expect(directory.parameterChanges.count == 1)
-        #expect(directory.apply(.removeNode(NodeID(3))) == .applied)
-        #expect(directory.parameterChanges.isEmpty && directory.parameters["timeout"] == "7")
+        expect(directory.parameterChanges.count, equals: 1)
+        expect(directory.apply(.removeNode(NodeID(3))), equals: .applied)
+        expect(directory.parameterChanges.isEmpty && directory.parameters["timeout"] == "7")
     }
 }

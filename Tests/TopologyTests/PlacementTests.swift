@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -7,24 +8,26 @@ import Topology
         for shardCount in [1, 3, 16, 48, 100] {
             let nodes = (1...count).map { NodeID(UInt64($0) &* 0x9E37_79B9_7F4A_7C15) }
             let plans = Placement.initialShards(on: nodes, shardCount: shardCount)
-            #expect(plans.map(\.id.rawValue) == (1...shardCount).map { UInt32($0) })
-            #expect(plans.allSatisfy { $0.nodes.count == min(3, count) })
-            #expect(spread(nodes.map { node in plans.count { $0.nodes.contains(node) } }) <= 1)
-            #expect(spread(nodes.map { node in plans.count { $0.preferredLeader == node } }) <= 1)
-            #expect(spread(plans.map { $0.slots.reduce(0) { $0 + $1.count } }) <= 1)
+            expect(plans.map(\.id.rawValue), equals: (1...shardCount).map { UInt32($0) })
+            expect(plans.allSatisfy { $0.nodes.count == min(3, count) })
+            expect(spread(nodes.map { node in plans.count { $0.nodes.contains(node) } }), atMost: 1)
+            expect(
+                spread(nodes.map { node in plans.count { $0.preferredLeader == node } }), atMost: 1)
+            expect(spread(plans.map { $0.slots.reduce(0) { $0 + $1.count } }), atMost: 1)
         }
     }
 
     @Test("puts replicas on disjoint sets of nodes", arguments: [6, 9, 24]) func sets(count: Int) {
         let plans = Placement.initialShards(
             on: (1...count).map { NodeID(UInt64($0)) }, shardCount: 72)
-        #expect(Set(plans.map(\.nodes)).count == count / 3)
+        expect(Set(plans.map(\.nodes)).count, equals: count / 3)
     }
 
     @Test("is the same for any order of the nodes") func order() {
         let nodes = (1...5).map { NodeID(UInt64($0)) }
-        #expect(
-            Placement.initialShards(on: nodes) == Placement.initialShards(on: nodes.reversed()))
+        expect(
+            Placement.initialShards(on: nodes),
+            equals: Placement.initialShards(on: nodes.reversed()))
     }
 
     @Test("evens out leaders in few moves, then rests", arguments: 0..<60)
@@ -44,10 +47,10 @@ import Topology
             let moves = Placement.leaderMoves(
                 directory: directory, leaders: leaders, aliveNodes: alive, limit: 2)
             guard !moves.isEmpty else { break }
-            #expect(moves.count <= 2)
+            expect(moves.count, atMost: 2)
             for move in moves {
-                #expect(leaders[move.shard] == move.from && alive.contains(move.to))
-                #expect(directory.shards[move.shard]?.replica(on: move.to) != nil)
+                expect(leaders[move.shard] == move.from && alive.contains(move.to))
+                expect(directory.shards[move.shard]?.replica(on: move.to) != nil)
                 leaders[move.shard] = move.to
             }
             moveCount += moves.count
@@ -63,11 +66,11 @@ import Topology
             zip(alive, loads).filter { !peers.contains($0.0) }
         )
         if alive.count == count || count < 6 {
-            #expect(spread(loads) <= 1, "\(loads)")
+            expect(spread(loads), atMost: 1, "\(loads)")
         } else if count % 3 == 0 {
-            #expect(spread(inside.map(\.1)) <= 1 && spread(outside.map(\.1)) <= 1, "\(loads)")
+            expect(spread(inside.map(\.1)) <= 1 && spread(outside.map(\.1)) <= 1, "\(loads)")
         }
-        #expect(moveCount <= directory.shards.count)
+        expect(moveCount, atMost: directory.shards.count)
     }
 
     @Test("moves leaders to a node that is back, and only as many as it needs") func comeback() {
@@ -78,9 +81,9 @@ import Topology
         }
         let moves = Placement.leaderMoves(
             directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys, limit: 100)
-        #expect(moves.count == 5 && moves.allSatisfy { $0.to == NodeID(3) })
+        expect(moves.count == 5 && moves.allSatisfy { $0.to == NodeID(3) })
         let wanted = moves.count { directory.shards[$0.shard]?.preferredLeader == NodeID(3) }
-        #expect(wanted >= 4)
+        expect(wanted, atLeast: 4)
     }
 
     @Test("leaves a balanced cluster and unknown leaders alone") func stability() {
@@ -91,11 +94,11 @@ import Topology
             Placement.leaderMoves(
                 directory: directory, leaders: leaders, aliveNodes: alive, limit: 100)
         }
-        #expect(moves(directory.nodes.keys).isEmpty)
-        #expect(moves(Array(directory.nodes.keys.dropLast())).isEmpty)
-        #expect(moves([]).isEmpty)
+        expect(moves(directory.nodes.keys).isEmpty)
+        expect(moves(Array(directory.nodes.keys.dropLast())).isEmpty)
+        expect(moves([]).isEmpty)
         leaders.removeAll()
-        #expect(moves(directory.nodes.keys).isEmpty)
+        expect(moves(directory.nodes.keys).isEmpty)
     }
 
     private func spread(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min() ?? 0) }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -57,27 +58,27 @@ import Topology
     func growth(sizes: [Int]) {
         let directory = Self.grown(to: sizes).directory
         let sets = Set(directory.shards.values.map { $0.replicas.map(\.node).sorted() })
-        #expect(sets.count == directory.nodes.count / 3)
-        #expect(Self.busiestShare(directory) <= 1.2)
+        expect(sets.count, equals: directory.nodes.count / 3)
+        expect(Self.busiestShare(directory), atMost: 1.2)
     }
 
     @Test("spare nodes of a zone keep double failures rarely fatal", arguments: [23, 25, 26])
     func unevenZones(size: Int) {
-        #expect(Self.fatalPercent(Self.grown(to: [9, size]).directory) <= 30)
+        expect(Self.fatalPercent(Self.grown(to: [9, size]).directory), atMost: 30)
     }
 
     @Test("a scattered cluster regroups after its upgrade, and never loses a zone") func upgrade() {
         var cluster = Self.grown(to: [9, 24], level: ApplyLevel.proximity - 1)
-        #expect(Self.fatalPercent(cluster.directory) > 50)
+        expect(Self.fatalPercent(cluster.directory), above: 50)
         cluster.apply(
             .setLevels(
                 cluster.directory.nodes.keys.map { NodeLevel(node: $0, level: ApplyLevel.newest) }))
         let before = cluster.moves.count
         while cluster.moves.count < before + 216, !cluster.begin().isEmpty {
             cluster.confirm()
-            #expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
+            expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
         }
-        #expect(cluster.plan.moves.isEmpty && Self.fatalPercent(cluster.directory) == 12)
+        expect(cluster.plan.moves.isEmpty && Self.fatalPercent(cluster.directory) == 12)
     }
 
     @Test("a lost node's set comes back with the next node of its zone") func loss() {
@@ -85,11 +86,12 @@ import Topology
         cluster.facts.shardsPerNode = 0
         let held = cluster.copyCounts[4]
         cluster.facts.nodes[GrowingCluster.node(5)]?.presence = .lost
-        #expect(cluster.settle() <= 2 * held && cluster.copyCounts[4] == 0)
+        expect(cluster.settle() <= 2 * held && cluster.copyCounts[4] == 0)
         cluster.add(Self.zone(4))
-        #expect(cluster.settle() <= 3 * held)
-        #expect(
-            Set(cluster.directory.shards.values.map { $0.replicas.map(\.node).sorted() }).count == 8
+        expect(cluster.settle(), atMost: 3 * held)
+        expect(
+            Set(cluster.directory.shards.values.map { $0.replicas.map(\.node).sorted() }).count,
+            equals: 8
         )
     }
 
@@ -117,9 +119,9 @@ import Topology
             while cluster.moves.count < before + 9 * shardCount, !cluster.begin().isEmpty {
                 let zones = cluster.zoneCounts
                 cluster.confirm()
-                #expect(zip(zones, cluster.zoneCounts).allSatisfy(<=))
+                expect(zip(zones, cluster.zoneCounts).allSatisfy(<=))
             }
-            #expect(cluster.plan.moves.isEmpty && cluster.moves.count - before <= 4 * shardCount)
+            expect(cluster.plan.moves.isEmpty && cluster.moves.count - before <= 4 * shardCount)
         }
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -17,9 +18,9 @@ import Topology
     @Test("a late proposal does not replace a newer master")
     func lateProposal() {
         var directory = directory(master: 1)
-        #expect(directory.apply(.switchMaster(to: NodeID(2), after: 1)) == .applied)
-        #expect(directory.apply(.switchMaster(to: NodeID(3), after: 1)) == .unchanged)
-        #expect(directory.sentinels.master == NodeID(2))
+        expect(directory.apply(.switchMaster(to: NodeID(2), after: 1)), equals: .applied)
+        expect(directory.apply(.switchMaster(to: NodeID(3), after: 1)), equals: .unchanged)
+        expect(directory.sentinels.master, equals: NodeID(2))
     }
 
     @Test(
@@ -29,10 +30,10 @@ import Topology
         var directory = directory(master: 1)
         _ = directory.apply(.registerNode(NodeID(4), Samples.addresses(4)))
         _ = directory.apply(.setSentinel(NodeID(4), Self.address))
-        #expect(directory.apply(.switchMaster(to: NodeID(4), after: 1)) == .applied)
-        #expect(directory.apply(command.encode()) == .applied)
+        expect(directory.apply(.switchMaster(to: NodeID(4), after: 1)), equals: .applied)
+        expect(directory.apply(command.encode()), equals: .applied)
         _ = directory.apply(.switchMaster(to: NodeID(4), after: 2))
-        #expect(directory.sentinels.master == nil && directory.sentinels.addresses.count == 3)
+        expect(directory.sentinels.master == nil && directory.sentinels.addresses.count == 3)
     }
 
     @Test("replica ports need format 9 and level 15, and go with their node")
@@ -40,28 +41,29 @@ import Topology
         var directory = directory(master: 1)
         _ = directory.apply(.registerNode(NodeID(4), Samples.addresses(4)))
         let command = DirectoryCommand.setReplicaPort(NodeID(4), Self.address)
-        #expect(
+        expect(
             command.level == 15
                 && hexadecimal(command.encode()) == "1904000000000000000101000000680b67")
-        #expect(directory.apply(command.encode()) == .applied)
-        #expect(directory.encode()[0] == 9 && directory.formatLevel == 15)
-        #expect(try DirectoryState(decoding: directory.encode()) == directory)
+        expect(directory.apply(command.encode()), equals: .applied)
+        expect(directory.encode()[0] == 9 && directory.formatLevel == 15)
+        try expect(DirectoryState(decoding: directory.encode()), equals: directory)
         _ = directory.apply(.removeNode(NodeID(4)))
-        #expect(directory.encode()[0] == 8)
+        expect(directory.encode()[0], equals: 8)
     }
 
     @Test("only a directory with sentinels needs format 8 and level 12")
     func coding() throws {
         let directory = directory(master: 2)
-        #expect(try DirectoryState(decoding: directory.encode()) == directory)
-        #expect(directory.encode()[0] == 8 && directory.formatLevel == 12)
-        #expect(Samples.formed(3).encode()[0] == 2)
+        try expect(DirectoryState(decoding: directory.encode()), equals: directory)
+        expect(directory.encode()[0] == 8 && directory.formatLevel == 12)
+        expect(Samples.formed(3).encode()[0], equals: 2)
         let commands: [DirectoryCommand] = [
             .setSentinel(NodeID(1), Self.address), .switchMaster(to: NodeID(2), after: 3),
         ]
-        #expect(commands.map(\.level) == [12, 12])
-        #expect(
-            commands.map { hexadecimal($0.encode()) } == [
+        expect(commands.map(\.level), equals: [12, 12])
+        expect(
+            commands.map { hexadecimal($0.encode()) },
+            equals: [
                 "1701000000000000000101000000680b67", "1802000000000000000300000000000000",
             ])
     }
@@ -71,7 +73,7 @@ import Topology
         1...3)
     func pinning(master: Int, busyNode: Int) throws {
         let directory = directory(master: UInt64(master))
-        let zero = try #require(directory.databaseZeroShard)
+        let zero = try require(directory.databaseZeroShard)
         var leaders = SortedMap<GroupID, NodeID>()
         for shard in directory.shards.keys { leaders[shard] = NodeID(UInt64(busyNode)) }
         var moves: [LeaderMove] = []
@@ -79,9 +81,9 @@ import Topology
             moves = Placement.leaderMoves(
                 directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys, limit: 1)
             for move in moves { leaders[move.shard] = move.to }
-            #expect(leaders[zero] == directory.sentinels.master)
+            expect(leaders[zero], equals: directory.sentinels.master)
         }
         let counts = directory.nodes.keys.map { node in leaders.values.count { $0 == node } }
-        #expect(moves.isEmpty && counts.sorted() == [5, 5, 6])
+        expect(moves.isEmpty && counts.sorted() == [5, 5, 6])
     }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -8,35 +9,36 @@ import Topology
     @Test("a planned child has no slots until it is confirmed, and then the upper ones")
     func confirming() throws {
         var cluster = GrowingCluster(3, shardCount: 2)
-        #expect(cluster.apply(.confirmSplit(child: Self.child)) != .applied)
-        #expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))) == .applied)
-        #expect(cluster.directory.shard(of: SlotID(100)) == Self.first)
-        #expect(cluster.apply(.confirmSplit(child: Self.child)) == .applied)
-        #expect(cluster.apply(.confirmSplit(child: Self.child)) == .unchanged)
+        expect(cluster.apply(.confirmSplit(child: Self.child)), differsFrom: .applied)
+        expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))), equals: .applied)
+        expect(cluster.directory.shard(of: SlotID(100)), equals: Self.first)
+        expect(cluster.apply(.confirmSplit(child: Self.child)), equals: .applied)
+        expect(cluster.apply(.confirmSplit(child: Self.child)), equals: .unchanged)
         let directory = cluster.directory
-        #expect(directory.slots(of: Self.first) == [0...99])
-        #expect(directory.slots(of: Self.child) == [100...8191])
-        #expect(directory.foundingSlots(of: Self.first) == [0...8191])
-        #expect(directory.slotEpoch(of: SlotID(100)) == directory.epoch)
+        expect(directory.slots(of: Self.first), equals: [0...99])
+        expect(directory.slots(of: Self.child), equals: [100...8191])
+        expect(directory.foundingSlots(of: Self.first), equals: [0...8191])
+        expect(directory.slotEpoch(of: SlotID(100)), equals: directory.epoch)
         let (old, new) = (
-            try #require(directory.shards[Self.first]), try #require(directory.shards[Self.child])
+            try require(directory.shards[Self.first]), try require(directory.shards[Self.child])
         )
-        #expect(new.replicas.map(\.node) == old.replicas.map(\.node))
-        #expect(!new.replicas.contains { old.names($0.replica) })
-        #expect(new.initialConfiguration.members.isEmpty)
+        expect(new.replicas.map(\.node), equals: old.replicas.map(\.node))
+        expect(!new.replicas.contains { old.names($0.replica) })
+        expect(new.initialConfiguration.members.isEmpty)
     }
 
     @Test("a family stays on one loop, however many a node has")
     func numbers() {
         var cluster = GrowingCluster(3, shardCount: 3)
         for (shard, slot): (UInt32, UInt16) in [(2, 8000), (10002, 9000), (2, 7000)] {
-            #expect(cluster.apply(.splitShard(GroupID(shard), at: SlotID(slot))) == .applied)
+            expect(cluster.apply(.splitShard(GroupID(shard), at: SlotID(slot))), equals: .applied)
             for split in cluster.directory.splits.values {
                 cluster.apply(.confirmSplit(child: split.child))
             }
         }
-        #expect(cluster.directory.shards.keys.map(\.rawValue) == [1, 2, 3, 10002, 20002, 30002])
-        for count in 1...64 { #expect(GroupID(30002).loop(of: count) == 2 % count) }
+        expect(
+            cluster.directory.shards.keys.map(\.rawValue), equals: [1, 2, 3, 10002, 20002, 30002])
+        for count in 1...64 { expect(GroupID(30002).loop(of: count), equals: 2 % count) }
     }
 
     @Test("a shard either splits or moves, and keeps a slot")
@@ -44,23 +46,23 @@ import Topology
         var cluster = GrowingCluster(3, shardCount: 2)
         let spare = cluster.add()
         for slot: UInt16 in [0, 8192] {
-            #expect(cluster.apply(.splitShard(Self.first, at: SlotID(slot))) != .applied)
+            expect(cluster.apply(.splitShard(Self.first, at: SlotID(slot))), differsFrom: .applied)
         }
-        #expect(cluster.apply(.splitShard(GroupID(7), at: SlotID(5))) != .applied)
-        #expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))) == .applied)
-        #expect(
-            cluster.apply(.splitShard(Self.first, at: SlotID(50)))
-                == .refused("shard 1 is being split"))
+        expect(cluster.apply(.splitShard(GroupID(7), at: SlotID(5))), differsFrom: .applied)
+        expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))), equals: .applied)
+        expect(
+            cluster.apply(.splitShard(Self.first, at: SlotID(50))),
+            equals: .refused("shard 1 is being split"))
         for (shard, outcome) in [
             (1, DirectoryOutcome.refused("shard 1 is being split")), (2, .applied),
         ] {
-            let record = try #require(cluster.directory.shards[GroupID(UInt32(shard))])
-            #expect(
+            let record = try require(cluster.directory.shards[GroupID(UInt32(shard))])
+            expect(
                 cluster.apply(
-                    .moveReplica(record.id, leaving: record.replicas[0].replica, to: spare))
-                    == outcome)
+                    .moveReplica(record.id, leaving: record.replicas[0].replica, to: spare)),
+                equals: outcome)
         }
-        #expect(cluster.apply(.splitShard(GroupID(2), at: SlotID(9000))) != .applied)
+        expect(cluster.apply(.splitShard(GroupID(2), at: SlotID(9000))), differsFrom: .applied)
     }
 
     @Test("a plan is kept in format 6, and only a plan needs that")
@@ -68,15 +70,15 @@ import Topology
         var cluster = GrowingCluster(3, shardCount: 2)
         cluster.apply(.splitShard(Self.first, at: SlotID(100)))
         let bytes = cluster.directory.encode()
-        #expect(try bytes[0] == 6 && DirectoryState(decoding: bytes) == cluster.directory)
+        expect(try bytes[0] == 6 && DirectoryState(decoding: bytes) == cluster.directory)
         for count in bytes.indices {
             #expect(throws: DecodingFailure.self) {
                 try DirectoryState(decoding: Array(bytes[..<count]))
             }
         }
         cluster.apply(.confirmSplit(child: Self.child))
-        #expect(cluster.directory.encode()[0] == 4)
-        #expect(try DirectoryState(decoding: cluster.directory.encode()) == cluster.directory)
+        expect(cluster.directory.encode()[0], equals: 4)
+        try expect(DirectoryState(decoding: cluster.directory.encode()), equals: cluster.directory)
     }
 
     @Test(
@@ -90,10 +92,10 @@ import Topology
             cluster.split()
             cluster.settle()
         }
-        #expect(cluster.directory.shards.count == shardCount)
+        expect(cluster.directory.shards.count, equals: shardCount)
         let widths = cluster.directory.slotTable.ranges.map(\.slots.count)
-        #expect(try #require(widths.max()) <= 2 * #require(widths.min()))
-        #expect(cluster.hostedSlots.allSatisfy { abs(Double($0 * nodeCount) / 49152 - 1) < 0.15 })
+        try expect(require(widths.max()), atMost: 2 * require(widths.min()))
+        expect(cluster.hostedSlots.allSatisfy { abs(Double($0 * nodeCount) / 49152 - 1) < 0.15 })
     }
 
     @Test(
@@ -110,12 +112,12 @@ import Topology
             change(&cluster)
             return cluster.plan.splits.count
         }
-        #expect(splits(4) == 1)
-        #expect(splits(3) == 0)
-        #expect(splits(4, level: ApplyLevel.growth) == 0)
-        #expect(splits(4) { $0.facts.isBalancing = false } == 0)
-        #expect(splits(5) { $0.facts.nodes[GrowingCluster.node(2)]?.presence = .unfit } == 0)
-        #expect(splits(4) { $0.facts.nodes[GrowingCluster.node(4)]?.presence = .new } == 0)
+        expect(splits(4), equals: 1)
+        expect(splits(3), equals: 0)
+        expect(splits(4, level: ApplyLevel.growth), equals: 0)
+        expect(splits(4) { $0.facts.isBalancing = false }, equals: 0)
+        expect(splits(5) { $0.facts.nodes[GrowingCluster.node(2)]?.presence = .unfit }, equals: 0)
+        expect(splits(4) { $0.facts.nodes[GrowingCluster.node(4)]?.presence = .new }, equals: 0)
     }
 
     @Test("a split that is stuck keeps only its own shard from moving")
@@ -124,9 +126,9 @@ import Topology
         cluster.apply(.splitShard(Self.first, at: SlotID(100)))
         cluster.add()
         cluster.facts.isSplitting = true
-        #expect(cluster.plan.starting.isEmpty)
+        expect(cluster.plan.starting.isEmpty)
         cluster.facts.isSplitting = false
-        #expect(cluster.settle() > 0 && !cluster.moves.contains { $0.shard == Self.first })
+        expect(cluster.settle() > 0 && !cluster.moves.contains { $0.shard == Self.first })
     }
 
     @Test("a large or a hot shard splits once for a report")
@@ -135,12 +137,12 @@ import Topology
         cluster.halves[1] = ShardHalves(middle: SlotID(2048), areLarge: true, areBusy: false)
         cluster.halves[2] = ShardHalves(middle: SlotID(6144), areLarge: false, areBusy: true)
         cluster.hotShards = [3]
-        #expect(cluster.plan.splits.map(\.reason) == [.size])
+        expect(cluster.plan.splits.map(\.reason), equals: [.size])
         cluster.split()
         cluster.hotShards = [2, 3]
-        #expect(cluster.plan.splits.map(\.reason) == [.heat])
+        expect(cluster.plan.splits.map(\.reason), equals: [.heat])
         cluster.split()
-        #expect(cluster.directory.shards.keys.map(\.rawValue) == [1, 2, 3, 4, 10001, 10002])
+        expect(cluster.directory.shards.keys.map(\.rawValue), equals: [1, 2, 3, 4, 10001, 10002])
     }
 
     @Test("a shard is hot if it has many requests, and too many for an even spread")
@@ -154,8 +156,8 @@ import Topology
             loads.endPeriod(milliseconds: 1000, widths: widths)
             return rates.indices.filter { loads.isHot(shards[$0], from: 50_000, nodeCount: 3) }
         }
-        #expect(hotShards(Array(repeating: 60_000, count: 16)) == [])
-        #expect(hotShards([40_000, 10, 10]) == [])
-        #expect(hotShards([10, 60_000, 10]) == [1])
+        expect(hotShards(Array(repeating: 60_000, count: 16)), equals: [])
+        expect(hotShards([40_000, 10, 10]), equals: [])
+        expect(hotShards([10, 60_000, 10]), equals: [1])
     }
 }

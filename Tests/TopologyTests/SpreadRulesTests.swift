@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -22,16 +23,16 @@ import Topology
                 rules = try former.changing(
                     to: (0..<generator.below(4)).map { _ in Self.word(from: "ab+", &generator) })
             }
-            #expect(SpreadRules(text: rules.text) == rules)
-            #expect(rules.mayFollow(former) && !former.mayFollow(rules))
+            expect(SpreadRules(text: rules.text), equals: rules)
+            expect(rules.mayFollow(former) && !former.mayFollow(rules))
             for _ in 0..<30 {
                 let key = Array(Self.word(from: "ab+{}", &generator).utf8)
                 let (before, after) = (
                     former.placement(of: key.span), rules.placement(of: key.span)
                 )
                 if case .moving = after { continue }
-                #expect(
-                    before.destination == after.destination,
+                expect(
+                    before.destination, equals: after.destination,
                     "\(key) under \(former.text) and \(rules.text)")
             }
         }
@@ -43,5 +44,5 @@ import Topology
             "", "2", "2 0 +a", "1 0 +", "1 0 ?a", "1 0 +a*", "2 0 =b =a", "2 0 =a =a", "2 0 =é",
             "-2 0", "2 5>5 +a", "2 9>5 +a", "2 0>16385 +a", "2 0<>1 +a",
         ])
-    func malformed(text: String) { #expect(SpreadRules(text: text) == nil) }
+    func malformed(text: String) { expectNil(SpreadRules(text: text)) }
 }

@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -8,25 +9,25 @@ import Topology
         var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 1)
         world.foundApart()
         world.run(milliseconds: 2000)
-        #expect(world.clusters.count == 3)
+        expect(world.clusters.count, equals: 3)
         for index in 0..<3 {
-            #expect(world.standing(index) == .yields)
-            let obstacle = try #require(world.obstacle(index))
+            expect(world.standing(index), equals: .yields)
+            let obstacle = try require(world.obstacle(index))
             for other in 0..<3 where other != index {
-                let cluster = try #require(world.members[other]?.clusterID)
-                #expect(obstacle.text.contains("machine\(other):17000 has \(cluster)"))
+                let cluster = try require(world.members[other]?.clusterID)
+                expect(obstacle.text.contains("machine\(other):17000 has \(cluster)"))
             }
-            #expect(obstacle.remedy?.contains("empty their data directories") == true)
+            expect(obstacle.remedy?.contains("empty their data directories"), equals: true)
         }
         // A restart takes less than it takes to be forgotten.
         for index in 1...2 { world.wipe(index, downMilliseconds: 10_000) }
         world.run(milliseconds: 9000)
-        #expect(world.standing(0) == .yields)
+        expect(world.standing(0), equals: .yields)
         world.run(milliseconds: 6000)
-        #expect(world.clusters.count == 1)
+        expect(world.clusters.count, equals: 1)
         for index in 0..<3 {
-            #expect(world.standing(index) == .serves)
-            #expect(world.obstacle(index) == nil && world.warnings(index) == [])
+            expect(world.standing(index), equals: .serves)
+            expect(world.obstacle(index) == nil && world.warnings(index) == [])
         }
     }
 
@@ -42,16 +43,17 @@ import Topology
         world.list(seeds, at: 2)
         world.crash(2, downMilliseconds: 0)
         world.run(milliseconds: 3000)
-        #expect(world.standing(2) == .yields)
-        #expect(
-            world.obstacle(2)?.remedy?.hasPrefix("To let this node join, stop it, empty") == true)
-        #expect(world.obstacle(2)?.remedy?.contains("That loses its data") == true)
+        expect(world.standing(2), equals: .yields)
+        expect(
+            world.obstacle(2)?.remedy?.hasPrefix("To let this node join, stop it, empty"),
+            equals: true)
+        expect(world.obstacle(2)?.remedy?.contains("That loses its data"), equals: true)
         for index in 0..<2 {
-            #expect(world.standing(index) == .serves && world.obstacle(index) == nil)
-            let warning = try #require(world.warnings(index).first)
-            #expect(warning.contains("if you don't need its data"))
-            #expect(warning.hasPrefix("machine2:17000 has another cluster named \"demo\""))
-            #expect(
+            expect(world.standing(index) == .serves && world.obstacle(index) == nil)
+            let warning = try require(world.warnings(index).first)
+            expect(warning.contains("if you don't need its data"))
+            expect(warning.hasPrefix("machine2:17000 has another cluster named \"demo\""))
+            expect(
                 warning.contains("empty its data directory") && world.warnings(index).count == 1)
         }
         // Two of three addresses may go wrong so: the cluster of several goes on.
@@ -61,7 +63,7 @@ import Topology
         world.list(seeds, at: 1)
         world.crash(1, downMilliseconds: 0)
         world.run(milliseconds: 3000)
-        #expect((0..<3).map { world.standing($0) } == [.serves, .yields, .yields])
+        expect((0..<3).map { world.standing($0) }, equals: [.serves, .yields, .yields])
     }
 
     @Test("yield to the one that has most of the list, if each was founded by a server alone")
@@ -73,23 +75,23 @@ import Topology
         // The second one reaches only the first, and joins it.
         world.groupOfMachine[2] = 1
         world.run(milliseconds: 12_000)
-        #expect(world.members[1]?.clusterID == world.members[0]?.clusterID)
+        expect(world.members[1]?.clusterID, equals: world.members[0]?.clusterID)
         for index in [0, 2] {
             world.list(seeds, at: index)
             world.crash(index, downMilliseconds: 0)
         }
         world.heal()
         world.run(milliseconds: 3000)
-        #expect((0..<3).map { world.standing($0) } == [.serves, .serves, .yields])
+        expect((0..<3).map { world.standing($0) }, equals: [.serves, .serves, .yields])
     }
 
     @Test("are told apart by a server that is only named by another's list") func visitor() throws {
         var world = FoundingWorld(seedCount: 1, extraCount: 1, seed: 4)
         world.foundApart()
         world.run(milliseconds: 3000)
-        #expect(world.standing(0) == .serves && world.standing(1) == .yields)
-        let warning = try #require(world.warnings(0).first)
-        #expect(warning.hasPrefix("machine1:17000 has another cluster named \"demo\""))
+        expect(world.standing(0) == .serves && world.standing(1) == .yields)
+        let warning = try require(world.warnings(0).first)
+        expect(warning.hasPrefix("machine1:17000 has another cluster named \"demo\""))
     }
 
     @Test("yield to one that several founded and whose list names them") func named() {
@@ -98,8 +100,8 @@ import Topology
         world.wipe(2, downMilliseconds: 0)
         world.list([world.machines[2].address], at: 2)
         world.run(milliseconds: 5000)
-        #expect((0..<3).map { world.standing($0) } == [.serves, .serves, .yields])
-        #expect(world.obstacle(2)?.text.contains("machine0:17000 has ") == true)
+        expect((0..<3).map { world.standing($0) }, equals: [.serves, .serves, .yields])
+        expect(world.obstacle(2)?.text.contains("machine0:17000 has "), equals: true)
     }
 
     /// A cluster that the first machine founded alone, and the next two joined; the fourth one isn't started.
@@ -108,7 +110,7 @@ import Topology
         world.list([], at: 0)
         world.adjust(3) { $0.startsAt = 3_600_000 }
         world.run(milliseconds: 12_000)
-        #expect(world.clusters.count == 1 && world.members[..<3].allSatisfy { $0 != nil })
+        expect(world.clusters.count == 1 && world.members[..<3].allSatisfy { $0 != nil })
         return world
     }
 
@@ -118,16 +120,17 @@ import Topology
         let cluster = world.members[1]?.clusterID
         world.wipe(0, downMilliseconds: 0)
         world.run(milliseconds: 5000)
-        #expect((0..<3).map { world.standing($0) } == [.yields, .serves, .serves])
-        #expect(world.warnings(1).first?.contains("machine1:17000 in its cluster.seeds") == true)
-        let remedy = try #require(world.obstacle(0)?.remedy)
-        let named = try #require(
+        expect((0..<3).map { world.standing($0) }, equals: [.yields, .serves, .serves])
+        expect(
+            world.warnings(1).first?.contains("machine1:17000 in its cluster.seeds"), equals: true)
+        let remedy = try require(world.obstacle(0)?.remedy)
+        let named = try require(
             world.machines[1...2].first { remedy.contains("with \($0.address) in cluster.seeds") })
         world.wipe(0, downMilliseconds: 0)
         world.list([named.address], at: 0)
         world.run(milliseconds: 5000)
-        #expect(try #require(world.members[0]).clusterID == cluster)
-        #expect((0..<3).allSatisfy { world.standing($0) == .serves && world.warnings($0) == [] })
+        try expect(require(world.members[0]).clusterID, equals: cluster)
+        expect((0..<3).allSatisfy { world.standing($0) == .serves && world.warnings($0) == [] })
     }
 
     @Test("yield to one that has grown and shrunk again") func movedFounder() {
@@ -135,7 +138,7 @@ import Topology
         for index in [0, 2] { world.remove(index) }
         world.adjust(0) { $0.startsAt = 0 }
         world.run(milliseconds: 5000)
-        #expect((0..<2).map { world.standing($0) } == [.yields, .serves])
+        expect((0..<2).map { world.standing($0) }, equals: [.yields, .serves])
     }
 
     @Test("take no new server while they yield, so they don't outgrow the other") func noGrowth() {
@@ -149,8 +152,8 @@ import Topology
             world.crash(0, downMilliseconds: 300)
             world.run(milliseconds: 7000)
         }
-        #expect(world.members[3] == nil)
-        #expect((0..<3).map { world.standing($0) } == [.yields, .serves, .serves])
+        expectNil(world.members[3])
+        expect((0..<3).map { world.standing($0) }, equals: [.yields, .serves, .serves])
     }
 
     @Test("don't both serve when both have grown") func bothGrown() {
@@ -161,9 +164,9 @@ import Topology
         world.run(milliseconds: 12_000)
         world.heal()
         world.run(milliseconds: 5000)
-        #expect((0..<4).map { world.standing($0) } == [.serves, .yields, .yields, .serves])
+        expect((0..<4).map { world.standing($0) }, equals: [.serves, .yields, .yields, .serves])
         // Nobody can tell which of them has the data that count.
-        #expect(world.obstacle(1)?.remedy?.hasPrefix("If you need none of their data") == true)
+        expect(world.obstacle(1)?.remedy?.hasPrefix("If you need none of their data"), equals: true)
     }
 
     @Test("aren't known at once: until the seeds have answered, or could have, clients wait")
@@ -176,9 +179,9 @@ import Topology
         world.list(seeds, at: 0)
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 1000)
-        #expect(world.standing(0) == .unsure)
+        expect(world.standing(0), equals: .unsure)
         world.run(milliseconds: 1500)
-        #expect(world.standing(0) == .serves && world.obstacle(0) == nil)
+        expect(world.standing(0) == .serves && world.obstacle(0) == nil)
     }
 
     @Test("aren't looked for at the addresses of nodes that have left, but at further ones")
@@ -188,12 +191,12 @@ import Topology
         for index in 1...2 { world.remove(index) }
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 500)
-        #expect(world.standing(0) == .serves)
+        expect(world.standing(0), equals: .serves)
         world.list(world.machines[0].seeds + [Address(host: "unknown", port: 17000)], at: 0)
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 500)
-        #expect(world.standing(0) == .unsure)
-        #expect(world.violations == [])
+        expect(world.standing(0), equals: .unsure)
+        expect(world.violations, equals: [])
     }
 
     @Test(
@@ -206,7 +209,7 @@ import Topology
         world.list(world.machines[0].seeds + silent, at: 0)
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 500)
-        #expect(world.standing(0) == standing)
+        expect(world.standing(0), equals: standing)
     }
 
     @Test("aren't founded by a server that waits to be told what it is") func untold() {
@@ -216,18 +219,18 @@ import Topology
             $0.foundsAlone = false
         }
         world.run(milliseconds: 3000)
-        #expect(world.clusters == [])
-        #expect(world.obstacle(0)?.remedy?.contains("cluster.standalone = true") == true)
-        #expect(world.machines[0].problems.count == 1)
+        expect(world.clusters, equals: [])
+        expect(world.obstacle(0)?.remedy?.contains("cluster.standalone = true"), equals: true)
+        expect(world.machines[0].problems.count, equals: 1)
         world.adjust(0) { $0.foundsAlone = true }
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 1000)
-        #expect(world.clusters.count == 1)
+        expect(world.clusters.count, equals: 1)
         // It has a cluster now, and needs no word any more.
         world.adjust(0) { $0.foundsAlone = false }
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 1000)
-        #expect(world.members[0] != nil && world.obstacle(0) == nil)
+        expect(world.members[0] != nil && world.obstacle(0) == nil)
     }
 }
 
@@ -240,15 +243,15 @@ import Topology
         let copied = world.machines[0].address
         world.adjust(1) { $0.claimedAddress = copied }
         world.run(milliseconds: 10_000)
-        #expect(world.clusters == [])
+        expect(world.clusters, equals: [])
         for index in 0..<3 {
-            #expect(world.obstacle(index)?.text.hasSuffix(Self.remedy) == true)
-            #expect(world.machines[index].problems.contains { $0.hasSuffix(Self.remedy) })
+            expect(world.obstacle(index)?.text.hasSuffix(Self.remedy), equals: true)
+            expect(world.machines[index].problems.contains { $0.hasSuffix(Self.remedy) })
         }
         world.adjust(1) { $0.claimedAddress = nil }
         world.crash(1, downMilliseconds: 0)
         world.run(milliseconds: 5000)
-        #expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
+        expect(world.clusters.count == 1 && world.members.allSatisfy { $0 != nil })
     }
 
     @Test("are named in a cluster that there is already; the wrong one isn't ready") func member() {
@@ -258,14 +261,14 @@ import Topology
         world.adjust(1) { $0.claimedAddress = copied }
         world.crash(1, downMilliseconds: 0)
         world.run(milliseconds: 3000)
-        #expect(
-            world.obstacle(1)?.text
-                == "the node at machine0:17000 answers at this node's advertised address"
+        expect(
+            world.obstacle(1)?.text,
+            equals: "the node at machine0:17000 answers at this node's advertised address"
         )
         for index in [0, 2] {
-            #expect(world.obstacle(index) == nil)
-            #expect(world.warnings(index).contains { $0.hasSuffix(Self.remedy) })
+            expectNil(world.obstacle(index))
+            expect(world.warnings(index).contains { $0.hasSuffix(Self.remedy) })
         }
-        #expect((0..<3).allSatisfy { world.standing($0) == .serves })
+        expect((0..<3).allSatisfy { world.standing($0) == .serves })
     }
 }

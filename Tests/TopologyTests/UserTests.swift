@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 
@@ -39,11 +40,12 @@ import Testing
     func twoAtATime() {
         let start = directory()
         var state = start
-        #expect(state.apply(change(by: 1, number: 1, from: start, to: [1])) == .applied)
-        #expect(state.apply(change(by: 2, number: 1, from: start, to: [2])) == .unchanged)
-        #expect(state.apply(change(by: 2, number: 1, from: state, to: [1, 2])) == .applied)
-        #expect(state.apply(change(by: 2, number: 1, from: state, to: [1, 2, 2])) == .unchanged)
-        #expect(state.users[Self.name]?.rules == [1, 2])
+        expect(state.apply(change(by: 1, number: 1, from: start, to: [1])), equals: .applied)
+        expect(state.apply(change(by: 2, number: 1, from: start, to: [2])), equals: .unchanged)
+        expect(state.apply(change(by: 2, number: 1, from: state, to: [1, 2])), equals: .applied)
+        expect(
+            state.apply(change(by: 2, number: 1, from: state, to: [1, 2, 2])), equals: .unchanged)
+        expect(state.users[Self.name]?.rules, equals: [1, 2])
     }
 
     @Test("a user that is removed and made again is another one") func madeAgain() {
@@ -54,15 +56,15 @@ import Testing
                 change(by: 1, number: UInt64(number + 1), from: state, to: rules).encode())
             epochs.append(state.users[Self.name]?.createdEpoch)
         }
-        #expect(epochs[0] == epochs[1] && epochs[2] == nil && epochs[3] ?? 0 > epochs[0] ?? .max)
+        expect(epochs[0] == epochs[1] && epochs[2] == nil && epochs[3] ?? 0 > epochs[0] ?? .max)
     }
 
     @Test("only a directory with users has format 7, and it is read back") func format() throws {
         var state = directory()
-        #expect(state.encode()[0] < 7)
+        expect(state.encode()[0], below: 7)
         _ = state.apply(change(by: 1, number: 1, from: state, to: [9]))
-        #expect(state.encode()[0] == 7 && state.formatLevel == ApplyLevel.users)
-        #expect(try DirectoryState(decoding: state.encode()) == state)
+        expect(state.encode()[0] == 7 && state.formatLevel == ApplyLevel.users)
+        try expect(DirectoryState(decoding: state.encode()), equals: state)
     }
 
     @Test("more than the limit is refused, and changes nothing") func limit() {
@@ -70,7 +72,7 @@ import Testing
         let before = state
         let outcome = state.apply(
             change(by: 1, number: 1, from: state, to: [UInt8](repeating: 1, count: 4 << 20)))
-        #expect(
+        expect(
             outcome == .refused("there may be 10000 users, with 4 MB of rules in all")
                 && state == before)
     }

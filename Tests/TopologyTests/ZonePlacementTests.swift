@@ -1,3 +1,4 @@
+import Expectations
 import Primitives
 import Testing
 import Topology
@@ -39,12 +40,14 @@ import Topology
     func evenZones(zones: String, shardCount: Int) {
         let labels = Self.labels(zones)
         let plans = Self.plans(labels, shardCount: shardCount)
-        #expect(
+        expect(
             plans.allSatisfy { $0.nodes.count == 3 && Self.mostInOneZone($0.nodes, labels) == 1 })
-        #expect(
-            Self.spread(labels.keys.map { node in plans.count { $0.nodes.contains(node) } }) <= 1)
-        #expect(
-            Self.spread(labels.keys.map { node in plans.count { $0.preferredLeader == node } }) <= 1
+        expect(
+            Self.spread(labels.keys.map { node in plans.count { $0.nodes.contains(node) } }),
+            atMost: 1)
+        expect(
+            Self.spread(labels.keys.map { node in plans.count { $0.preferredLeader == node } }),
+            atMost: 1
         )
     }
 
@@ -56,35 +59,38 @@ import Topology
     func unevenZones(zones: String, most: Int) {
         let labels = Self.labels(zones)
         let plans = Self.plans(labels)
-        #expect(
+        expect(
             plans.allSatisfy { $0.nodes.count == 3 && Self.mostInOneZone($0.nodes, labels) == most }
         )
-        #expect(
-            Self.spread(labels.keys.map { node in plans.count { $0.preferredLeader == node } }) <= 1
+        expect(
+            Self.spread(labels.keys.map { node in plans.count { $0.preferredLeader == node } }),
+            atMost: 1
         )
     }
 
     @Test("follows weights, and leaves spares empty") func weights() {
         let labels = Self.labels("aaabbcc", weights: [3, 1, 0, 2, 2, 1, 3])
         let plans = Self.plans(labels, shardCount: 24)
-        #expect(
-            labels.keys.map { node in plans.count { $0.nodes.contains(node) } } == [
+        expect(
+            labels.keys.map { node in plans.count { $0.nodes.contains(node) } },
+            equals: [
                 18, 6, 0, 12, 12, 6, 18,
             ])
-        #expect(
-            labels.keys.map { node in plans.count { $0.preferredLeader == node } } == [
+        expect(
+            labels.keys.map { node in plans.count { $0.preferredLeader == node } },
+            equals: [
                 6, 2, 0, 4, 4, 2, 6,
             ])
     }
 
     @Test("uses a spare that is needed, but not as a leader") func neededSpare() {
         let plans = Self.plans(Self.labels("---", weights: [1, 0, 1]))
-        #expect(plans.allSatisfy { $0.nodes.count == 3 && $0.preferredLeader != NodeID(2) })
+        expect(plans.allSatisfy { $0.nodes.count == 3 && $0.preferredLeader != NodeID(2) })
     }
 
     @Test("treats one zone like none") func oneZone() {
         let plans = Self.plans(Self.labels("-------"), shardCount: 8)
-        #expect(plans == Self.plans(Self.labels("aaaaaaa"), shardCount: 8))
+        expect(plans, equals: Self.plans(Self.labels("aaaaaaa"), shardCount: 8))
     }
 
     @Test("leaves nothing for rebalancing to move", arguments: 0..<200) func atRest(seed: UInt64) {
@@ -103,13 +109,13 @@ import Topology
             facts.nodes[node] = BalanceFacts.Node(.fit)
         }
         let plans = Self.plans(labels, shardCount: 1 + generator.below(40))
-        #expect(directory.apply(.createShards(plans)) == .applied)
+        expect(directory.apply(.createShards(plans)), equals: .applied)
         for shard in directory.shards.values {
             facts.shards[shard.id] = BalanceFacts.Shard(
                 leader: shard.preferredLeader, byteCount: 0,
                 configuration: shard.initialConfiguration)
         }
-        #expect(Balance.plan(directory, facts).moves.isEmpty, "\(labels.values)")
+        expect(Balance.plan(directory, facts).moves.isEmpty, "\(labels.values)")
     }
 
     @Test(
@@ -125,7 +131,7 @@ import Topology
         let current = Array(labels.keys.prefix(voterCount))
         let leader = current[min(2, voterCount - 1)]
         let chosen = ZoneSpread(labels).replacement(of: current, keeping: leader)
-        #expect((chosen ?? []).compactMap { labels[$0]?.zone }.joined() == expected)
-        #expect(chosen?.contains(leader) != false)
+        expect((chosen ?? []).compactMap { labels[$0]?.zone }.joined(), equals: expected)
+        expect(chosen?.contains(leader), differsFrom: false)
     }
 }
