@@ -68,13 +68,22 @@ def test_changed_path_selects_its_jobs(path, added):
     assert names(rotation.plan(CATALOG, COSTS, [], [path], 0).checks) - names(rotation.fixed(CATALOG)) == added
 
 
-def test_large_change_stays_within_the_limit_and_names_what_it_omits():
+def test_change_of_everything_stays_below_the_ceiling_and_names_what_it_omits():
     changed = [check for check in CATALOG.checks if check.paths]
     for each in SLICES:
         plan = rotation.plan(CATALOG, COSTS, each, [path for check in changed for path in check.paths], 0)
-        assert plan.omitted and rotation.total_cost(CATALOG, plan.checks, COSTS) <= rotation.LIMIT_CPU_SECONDS
+        assert plan.omitted and rotation.total_cost(CATALOG, plan.checks, COSTS) <= rotation.CEILING_CPU_SECONDS
         assert names(plan.checks) >= names(rotation.fixed(CATALOG))
         assert names(plan.checks) ^ names(plan.omitted) == names(rotation.fixed(CATALOG) + changed + each)
+
+
+def test_changed_jobs_run_beyond_the_limit():
+    changed = ["deploy", "Sources/Journal", "Tests/System/test_eviction.py", "Tests/System/libraries", "Tests/System/bulk",
+               "Tests/System/failover", "Tests/System/test_splits.py"]
+    wanted = names(rotation.plan(CATALOG, COSTS, [], changed, 0, 1e9, 1e9).checks)
+    plans = [rotation.plan(CATALOG, COSTS, each, changed, 0) for each in SLICES]
+    assert all(names(plan.checks) >= wanted for plan in plans)
+    assert max(rotation.total_cost(CATALOG, plan.checks, COSTS) for plan in plans) > rotation.LIMIT_CPU_SECONDS
 
 
 def test_change_displaces_varying_parts_of_the_slice_but_not_its_costliest():

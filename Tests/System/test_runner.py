@@ -104,6 +104,14 @@ def test_slots_and_priorities(tmp_path):
     assert (logs["a"][0], logs["b"][0], logs["idle"][-1]) == ("11000-13500", "13500-16000", "19")
 
 
+def test_heavy_job_takes_two_slots_and_is_not_overtaken(tmp_path):
+    modes = {"first": Mode.HEAVY, "beside": Mode.SHARED, "second": Mode.HEAVY, "last": Mode.SHARED}
+    jobs = [Job(name, ["true"], mode=mode) for name, mode in modes.items()]
+    first, beside, second, last = map(Scheduler(jobs, 4, tmp_path).run().get, jobs)
+    end = min(first.started + first.seconds, beside.started + beside.seconds)
+    assert beside.started < end <= second.started <= last.started
+
+
 @pytest.mark.parametrize("status", ["true", "false"])
 def test_later_job_waits_without_holding_up_others(tmp_path, status):
     build = Job("build", [status])

@@ -18,6 +18,7 @@ if [ -n "$INTERRUPTED" ] && [ "$call" = "$INTERRUPTED" ]; then
     kill -TERM "$(ps -o ppid= -p $PPID)" && sleep 60
 fi
 [ "$call" != "$FAILING" ] || exit 1
+case $call in teeth*) echo "1 of 1 planted bugs found" ;; esac
 echo "1 passed, 0 failed"
 """
 TOOLS = ["build", "setup", "lint", "quickstart", "teeth", "asserts", "bench", "model-check", "commit-id"]

@@ -31,7 +31,7 @@ CORPUS = "Tests/SimulationTests/Corpus/seeds.txt"
 CALIBRATION_SEEDS = "295..304"
 TEETH_PARTS = 4
 # Unit test targets without clocks, threads or sockets. They can run beside system tests.
-PURE_TESTS = r"^(Commands|Consensus|Gossip|Journal|JSON|Keyspace|Lua|Node|Primitives|RESP|Search|Simulation|Topology)Tests\."
+PURE_TESTS = r"^(Commands|Consensus|Expectations|Gossip|Journal|JSON|Keyspace|Lua|Node|Primitives|RESP|Search|Simulation|Topology)Tests\."
 # A system test file that matches waits for the build of martlet-testkit.
 USES_TESTKIT = r"simulate|workload|partitions|testkit|tools/package|tools/release"
 # The files of the extended tier that CI always runs.
@@ -103,7 +103,7 @@ class Check:
 
 
 def swift_build(name: str, product: str, needs: Sequence[Job]) -> Job:
-    return Job(name, ["tools/build", product], needs=needs, uses_network=True, is_incremental=True)
+    return Job(name, ["tools/build", product], needs=needs, mode=Mode.HEAVY, uses_network=True, is_incremental=True)
 
 
 def swift_test(name: str, arguments: Sequence[str], reports: pathlib.Path, mode: Mode) -> Job:
@@ -138,7 +138,7 @@ class Catalog:
     def build_with_quickstart(self) -> None:
         """Leaves the first build to the README's first command, as on a new user's machine."""
         job = self._quickstart
-        job.command, job.needs, job.after, job.mode = ["tools/quickstart", "--once"], [], [], Mode.SHARED
+        job.command, job.needs, job.after, job.mode = ["tools/quickstart", "--once"], [], [], Mode.HEAVY
         job.streams = job.uses_network = job.is_incremental = True
         self._build.needs = [job]
 
@@ -164,7 +164,7 @@ class Catalog:
         for configuration, tier, options in (("release", Tier.DEFAULT, ["--skip-build"]), ("debug", Tier.LONG, [])):
             # The fuzz corpus has its own process, which an input that traps would end.
             for part, label, selection, mode in (
-                    ("unit", "unit-core", ["--filter", PURE_TESTS], Mode.SHARED),
+                    ("unit", "unit-core", ["--filter", PURE_TESTS], Mode.HEAVY),
                     ("unit", "unit-io", ["--skip", rf"{PURE_TESTS}|^FuzzTests\."], Mode.EXCLUSIVE),
                     ("fuzz", "fuzz", ["--filter", r"^FuzzTests\."], Mode.EXCLUSIVE)):
                 job = swift_test(f"{label}-{configuration}", ["-c", configuration, *options, *selection], LOGS, mode)
@@ -185,8 +185,8 @@ class Catalog:
                     "bench", paths=["tools/bench", "tools/lib/benchmarks"])
         for number in range(1, TEETH_PARTS + 1):
             part = f"{number}/{TEETH_PARTS}"
-            yield Check(Job(f"teeth {part}", ["tools/teeth", "--part", part], needs=self._testkit, mode=Mode.IDLE), "teeth",
-                        paths=["tools/teeth", "Tests/SimulationTests/Corpus/bugs.txt"])
+            job = Job(f"teeth {part}", ["tools/teeth", "--part", part], results.from_teeth, needs=self._testkit, mode=Mode.IDLE)
+            yield Check(job, "teeth", paths=["tools/teeth"])
 
     def _system_tests(self, is_long: bool) -> Iterator[Check]:
         for path in system_tests.files():

@@ -13,6 +13,8 @@ class Result:
     passed: int = 0
     failures: list[str] = dataclasses.field(default_factory=list)
     skips: list[str] = dataclasses.field(default_factory=list)
+    # CPU time that the job spent on rebuilding an outdated input. Its budget doesn't cover that.
+    repair_seconds: float = 0
 
     def __str__(self) -> str:
         return f"{self.passed} passed, {len(self.failures)} failed" + (f", {len(self.skips)} skipped" if self.skips else "")
@@ -46,6 +48,16 @@ def from_script(output: str) -> Result | None:
     failures += ["see the log"] * (int(counts[2]) - len(failures))
     skips += ["see the log"] * (int(counts[3] or 0) - len(skips))
     return Result(int(counts[1]), failures, skips)
+
+
+def from_teeth(output: str) -> Result | None:
+    """What tools/teeth reported; None unless it ended with its counts."""
+    counts = re.search(r"^(\d+) of \d+ planted bugs found$", output, re.MULTILINE)
+    if not counts:
+        return None
+    searches = re.search(r"^searching for \d+ new seeds took (\d+) CPU seconds", output, re.MULTILINE)
+    failures = [f"no seed finds {bug}" for bug in re.findall(r"^(\S+) +NOT FOUND", output, re.MULTILINE)]
+    return Result(int(counts[1]), failures, repair_seconds=int(searches[1]) if searches else 0)
 
 
 def from_junit(path: pathlib.Path) -> Result | None:

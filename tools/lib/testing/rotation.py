@@ -11,6 +11,8 @@ from .scheduler import Mode
 SLICE_COUNT = 7
 # For a whole run with its builds, by the table of costs.
 LIMIT_CPU_SECONDS = 4050
+# Changed checks may exceed that limit up to this one. Beyond it, a machine of half the speed would need over 80 minutes.
+CEILING_CPU_SECONDS = 4800
 # Without a named base, the change consists of the commits of this period before HEAD's.
 CHANGE_SECONDS = 3 * 3600
 
@@ -18,7 +20,7 @@ CHANGE_SECONDS = 3 * 3600
 @dataclasses.dataclass
 class Plan:
     checks: list[Check]
-    # The changed checks and those of the slice that did not fit into the limit.
+    # The changed checks and those of the slice that did not fit.
     omitted: list[Check]
 
 
@@ -63,8 +65,8 @@ def total_cost(catalog: Catalog, checks: Sequence[Check], costs: Mapping[str, fl
 
 
 def plan(catalog: Catalog, costs: Mapping[str, float], one_slice: Sequence[Check], changed: Collection[str], seed: int,
-         limit: float = LIMIT_CPU_SECONDS) -> Plan:
-    """Adds to the fixed checks whatever fits: the slice's costliest check, changed checks from the cheapest, the rest of the slice.
+         limit: float = LIMIT_CPU_SECONDS, ceiling: float = CEILING_CPU_SECONDS) -> Plan:
+    """Adds the changed checks and the slice's costliest check to the fixed ones, then the rest of the slice up to the limit.
 
     Changes thus displace parts of the slice, but no part every time: its costliest check would rarely fit behind them,
     and `seed` shuffles the others."""
@@ -78,8 +80,9 @@ def plan(catalog: Catalog, costs: Mapping[str, float], one_slice: Sequence[Check
     rest = by_cost[:-1]
     random.Random(seed).shuffle(rest)
     result = Plan(fixed(catalog), [])
-    for check in dict.fromkeys([*by_cost[-1:], *sorted(filter(has_changed, catalog.checks), key=cost), *rest]):
+    required = [*sorted(filter(has_changed, catalog.checks), key=cost), *by_cost[-1:]]
+    for check in dict.fromkeys([*required, *rest]):
         if check not in result.checks:
-            fits = total_cost(catalog, [*result.checks, check], costs) <= limit
+            fits = total_cost(catalog, [*result.checks, check], costs) <= (ceiling if check in required else limit)
             (result.checks if fits else result.omitted).append(check)
     return result

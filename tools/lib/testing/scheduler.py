@@ -20,7 +20,7 @@ from .results import Result, verdict
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 # The slots share this range. Peer ports are 10,000 higher, which is still below the ephemeral ports.
 FIRST_PORT, PORT_COUNT = 11000, 10000
-DEFAULT_SLOTS, MAX_SLOTS = 3, 6
+DEFAULT_SLOTS, MAX_SLOTS = 4, 6
 IDLE_JOBS = 2
 CLEANUP_SECONDS = 60
 
@@ -28,6 +28,8 @@ CLEANUP_SECONDS = 60
 class Mode(enum.Enum):
     # Takes a slot, with its own range of ports.
     SHARED = enum.auto()
+    # Takes two slots. It only computes, but other jobs wait for it, so it can't run at idle priority.
+    HEAVY = enum.auto()
     # Runs beside idle jobs only.
     EXCLUSIVE = enum.auto()
     # May be starved for minutes, so it must not depend on a clock.
@@ -181,18 +183,24 @@ class Scheduler:
     def _has_passed(self, job: Job) -> bool:
         return job in self._outcomes and not self._outcomes[job].result.failures
 
+    def _width(self, job: Job) -> int:
+        """How many slots the job takes."""
+        count = len(self._slots)
+        return {Mode.IDLE: 0, Mode.SHARED: 1, Mode.HEAVY: min(2, count), Mode.EXCLUSIVE: count}[job.mode]
+
     def _start_ready_jobs(self) -> None:
-        # Later jobs don't overtake an exclusive one, or it would have to wait for all of them.
-        is_reserved = any(process.job.mode is Mode.EXCLUSIVE for process in self._running)
+        # Later jobs don't overtake one that waits for several slots, or it would have to wait for all of them.
+        is_reserved = False
         for job in list(self._waiting):
             if not all(map(self._has_passed, job.needs)) or any(map(self._is_pending, job.after)):
                 continue
             free = [ports for ports in self._slots if all(process.ports != ports for process in self._running)]
+            taken = sum(self._width(process.job) for process in self._running)
             if job.mode is Mode.IDLE:
                 can_start = sum(process.job.mode is Mode.IDLE for process in self._running) < IDLE_JOBS
             else:
-                can_start = not is_reserved and len(free) >= (len(self._slots) if job.mode is Mode.EXCLUSIVE else 1)
-                is_reserved |= job.mode is Mode.EXCLUSIVE
+                can_start = not is_reserved and taken + self._width(job) <= len(self._slots)
+                is_reserved |= not can_start
             if can_start:
                 self._waiting.remove(job)
                 self._running.append(Process(job, None if job.mode is Mode.IDLE else free[0], self._logs))
