@@ -32,11 +32,20 @@ extension ImportCommand {
             Console.print("All databases of the source are imported, not only database 0.")
         }
         let orders = try TypedOrders()
+        var omissions: [String] = []
+        let tell = teller()
         let follower = Follower(
-            source, isSharded: sharded, overwrites: overwrite,
-            folder: spoolDirectory, tell: teller())
+            source, isSharded: sharded, overwrites: overwrite, folder: spoolDirectory
+        ) { event in
+            if case .found(let address, let summary) = event {
+                omissions += summary.omissions(of: "\(address)").filter { !omissions.contains($0) }
+            }
+            tell(event)
+        }
         let outcome = try follower.run(to: access, orders: orders)
         for group in outcome.leftOut { warn(of: group, "left out, since") }
+        // The initial sync reported them, perhaps days ago.
+        for text in omissions { Console.error("martlet: warning: \(text)") }
         for refusal in outcome.refusedLibraries {
             Console.error("martlet: left out: the library \(refusal)")
         }

@@ -117,6 +117,8 @@ struct ImportCommand: ParsableCommand {
         let outcome = try importer.run(
             to: access, replacesKeys: replace, temporaryDirectory: spoolDirectory
         ) { show($0, of: file) }
+        // Also after skipped keys, which have been reported.
+        KnownRedisFiles.add(imported: file)
         try show(outcome)
     }
 
@@ -146,20 +148,7 @@ struct ImportCommand: ParsableCommand {
         }
         Console.print("\(name): \(counts.joined(separator: ", "))\n\(tableText(summary.rows))")
         for group in summary.leftOut { warn(of: group, "left out, since") }
-        if summary.isAOFBase {
-            Console.error(
-                "martlet: warning: \(name) is the base file of an AOF, and lacks all writes since the last rewrite. "
-                    + AppendOnlyFiles.advice)
-        }
-        if summary.exemptCount > 0 {
-            Console.error(
-                "martlet: warning: the source exempts \(counted(summary.exemptCount, "key")) from eviction (BLESS). "
-                    + "Martlet has no such flag: keep them in a database with the policy noeviction"
-            )
-        }
-        for name in summary.modules {
-            Console.error("martlet: left out: what the module \(name) has saved beside its keys")
-        }
+        for text in summary.omissions(of: name) { Console.error("martlet: warning: \(text)") }
     }
 
     private func show(_ outcome: Importer.Outcome) throws {

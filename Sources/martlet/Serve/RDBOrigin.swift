@@ -20,6 +20,21 @@ struct RDBOrigin {
         return (try? FileSystem.read(recordPath)) != initial
     }
 
+    /// Whether the record names the file that was there at startup. With `rdbchecksum no`, it can't tell files of one size apart.
+    var isRecordedByChecksum: Bool {
+        guard let initial, initial.suffix(8).contains(where: { $0 != 0 }) else { return false }
+        return (try? FileSystem.read(recordPath)) == initial
+    }
+
+    /// Whether the node has recorded another file than the present one.
+    var contradictsRecord: Bool {
+        guard let record = try? FileSystem.read(recordPath) else { return false }
+        return (try? Self.fingerprint(of: path)) != record
+    }
+
+    /// Whether the present file is the one that the node last saved or imported.
+    var isOwn: Bool { (try? FileSystem.exists(recordPath)) == true && !contradictsRecord }
+
     /// A failure only makes the next start treat the file as foreign.
     func recordAsOwn(_ file: String) {
         guard let fingerprint = try? Self.fingerprint(of: file) else { return }

@@ -41,9 +41,11 @@ struct RDBSaver {
                 format = summary.losses[.memberTTLs] == nil ? .redis74 : .redis812
                 summary = try export(format)
             }
-            if origin.isForeign {
-                try FileSystem.renameDurably(path, to: "\(path).not-loaded")
-                log(.warning, "\(path) was never loaded, and is kept as \(path).not-loaded")
+            // A Redis that shares the directory may have saved since startup.
+            if origin.isForeign || !origin.isOwn && RedisFile(rdb: path) != nil {
+                let kept = try pathToKeep()
+                try FileSystem.renameDurably(path, to: kept)
+                log(.warning, "\(path) may hold data that was not loaded, and is kept as \(kept)")
             }
             try FileSystem.renameDurably(partial, to: path)
             origin.recordAsOwn(path)
@@ -61,6 +63,16 @@ struct RDBSaver {
             try? FileSystem.remove(partial)
             return .failed("\(error)")
         }
+    }
+
+    /// Replaces only Martlet's own files, which would otherwise pile up where nodes save to one directory.
+    private func pathToKeep() throws -> String {
+        var (candidate, number) = ("\(path).not-loaded", 1)
+        while try FileSystem.exists(candidate), !Self.hasSaved(candidate) {
+            number += 1
+            candidate = "\(path).not-loaded.\(number)"
+        }
+        return candidate
     }
 
     /// A mistaken `dbfilename` must not destroy another file of the data directory.

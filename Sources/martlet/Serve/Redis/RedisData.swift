@@ -10,7 +10,8 @@ import Runtime
 import Settings
 import Topology
 
-/// The files that Redis has left in a node's directory. A new node imports them or refuses to start. Only a save changes one.
+/// The files that Redis has left in a node's directory. A new node imports them or refuses to start, and an existing node refuses
+/// to start if Redis has written them since. Only a save changes one.
 ///
 /// The import runs in a first start of the node, on private ports. A marker file exists from before that start until all keys are verified,
 /// so that clients never see a partial import.
@@ -18,6 +19,8 @@ struct RedisData {
     let savedLocation: RDBLocation?
     let origin: RDBOrigin?
     private let settings: NodeSettings
+    private let known: KnownRedisFiles
+    private let files: [RedisFile]
     private var rdbToImport: String?
     private var ignored: [String] = []
 
@@ -35,8 +38,14 @@ struct RedisData {
             }.filter(Self.hasContents)
         }
         let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
+        known = KnownRedisFiles(dataDirectory: settings.dataDirectory)
+        files = rdbs.compactMap(RedisFile.init(rdb:)) + aofs.map(RedisFile.init(aof:))
         let isIncomplete = Self.hasContents(markerPath)
         guard isIncomplete || Self.isNewNode(in: settings.dataDirectory) else {
+            let unknown = files.filter { !known.contains($0) }.map(\.path)
+            guard unknown.isEmpty else {
+                throw conflict(with: unknown, hasAOF: unknown.contains(where: aofs.contains))
+            }
             let isForeign = origin?.isForeign ?? true
             ignored = rdbs.filter { isForeign || !RDBSaver.hasSaved($0) } + aofs
             return
@@ -79,7 +88,11 @@ struct RedisData {
                     + (savedLocation == nil ? ". SAVE and BGSAVE don't update this file" : "")
             )
         }
-        guard let path = rdbToImport else { return }
+        guard let path = rdbToImport else {
+            // After a failure, the next start goes by times. The node reports an unusable directory itself.
+            if savedLocation != nil || !files.isEmpty { try? known.replace(with: files) }
+            return
+        }
         log(.info, "importing \(path)")
         do {
             let importer = Importer(path, isSharded: false) { _ in }
@@ -108,20 +121,39 @@ struct RedisData {
                 throw CommandFailure(
                     .badData, "\(outcome.differing.count) keys differ from the file")
             }
+            try known.replace(with: files)
             // If the marker came back after a power loss, a second import would overwrite newer writes.
             try FileSystem.replace(markerPath, with: [])
             try FileSystem.remove(markerPath)
+            let result = "imported and verified \(outcome.equalCount) keys from \(path)"
+            let omissions = outcome.summary.omissions(of: path)
+            guard omissions.isEmpty else {
+                for text in omissions { log(.warning, text) }
+                // It stays foreign, so that a save sets it aside instead of replacing it.
+                return log(.warning, "\(result). Keep the file: it holds more than was imported")
+            }
             origin?.recordAsOwn(path)
-            log(
-                .info,
-                "imported and verified \(outcome.equalCount) keys from \(path), which is no longer needed"
-            )
+            log(.info, "\(result), which is no longer needed")
         } catch {
             let failure = error as? any ExitFailure
             throw CommandFailure(
                 failure?.status ?? (error as? StartError).map(ProcessStatus.init) ?? .folder,
                 "\(path) can't be imported: \(failure?.description ?? "\(error)")")
         }
+    }
+
+    /// Either side may have acknowledged writes that the other lacks, so only the operator can choose.
+    private func conflict(with paths: [String], hasAOF: Bool) -> CommandFailure {
+        let names = paths.joined(separator: " and ")
+        return CommandFailure(
+            .badData,
+            """
+            \(names): this Redis data is new or has changed since the node last started, and \(settings.dataDirectory) already \
+            holds Martlet data. Each may have writes that the other lacks, so nothing was changed.
+                To serve Redis's data: \(hasAOF ? "start Redis, run 'redis-cli SHUTDOWN SAVE', and " : "")start Martlet on a new \
+            data directory that holds only the RDB file.
+                To serve Martlet's data: rename \(names). 'martlet import --replace' can then add the keys of an RDB file
+            """)
     }
 
     private func run(_ importer: Importer, log: @escaping CredentialWatch.Log) throws
