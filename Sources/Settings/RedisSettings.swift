@@ -39,4 +39,20 @@ package struct RedisSettings: Sendable {
         }
         return all
     }
+
+    /// Takes the metrics and peer ports, which the image's variables open on all interfaces, off those that the directives exclude.
+    func confineImageListeners(in settings: inout NodeSettings, origin: (String) -> SettingOrigin) {
+        guard let host = port?.number == 0 ? "127.0.0.1" : bind?.host, HostKind(host) != .wildcard
+        else { return }
+        if settings.metricsListen?.host == "::", origin("listen.metrics") == .environment {
+            // This listener takes only numeric addresses.
+            settings.metricsListen?.host = HostKind(host) == .name ? "127.0.0.1" : host
+        }
+        // Without a secret, no node or proxy can use the peer port.
+        if settings.peerListen.host == "::", origin("listen.peer") == .environment,
+            settings.secret == nil, settings.proxySecret == nil
+        {
+            settings.peerListen.host = "127.0.0.1"
+        }
+    }
 }

@@ -12,13 +12,15 @@ extension NodeSettings {
     ///   - runtimeParameters: Names that `CONFIG SET` accepts; the error for such a key says so.
     ///   - isProxy: Whether the settings are for `martlet proxy`.
     ///   - files: How the file, and those that secrets name, are read.
+    ///   - visitGivenKey: Called with each key whose value comes from the file, the environment or a flag.
     /// - Returns: Settings that a node can start with.
     /// - Throws: ``SettingsError`` with everything that is wrong.
     package static func load(
         file path: String?, contents: String? = nil,
         environment: [(key: String, value: String)] = [], flags: [String] = [],
         redis: RedisSettings = RedisSettings(), runtimeParameters: [String] = [],
-        isProxy: Bool = false, files: SettingsFiles = .system
+        isProxy: Bool = false, files: SettingsFiles = .system,
+        visitGivenKey: (String) -> Void = { _ in }
     ) throws(SettingsError) -> NodeSettings {
         var loader = SettingsLoader(files: files, runtimeParameters: runtimeParameters)
         if let path {
@@ -31,6 +33,13 @@ extension NodeSettings {
         loader.readFlags(flags)
         guard loader.problems.isEmpty else { throw SettingsError(loader.problems) }
         var settings = loader.settings
+        for setting in Setting.all {
+            switch loader.origin(of: setting.key) {
+            case .file, .environment, .flag: visitGivenKey(setting.key)
+            case .standard, .directive: break
+            }
+        }
+        redis.confineImageListeners(in: &settings, origin: loader.origin(of:))
         if !isProxy { settings.advertiseInterfaceIfAlone() }
         let isDefault = ["listen.cluster", "listen.peer", "listen.admin", "cluster.secret"]
             .allSatisfy { loader.origin(of: $0) == .standard }

@@ -1,5 +1,6 @@
 """SAVE and BGSAVE write the RDB file of a node that was started like redis-server."""
 import contextlib
+import json
 import shutil
 import subprocess
 import time
@@ -12,7 +13,7 @@ import redis
 import harness
 import proxies
 from harness import RawClient, client_of, wait_until
-from test_redis_server import connect, run, running
+from test_redis_server import connect, run, run_redis, running
 
 
 @pytest.fixture
@@ -91,6 +92,44 @@ def test_a_file_that_was_copied_back_is_reported_and_kept(port: int) -> None:
         assert client.get("key") == "new" and "dump.rdb is not loaded" in Path("redis-server.log").read_text()
         assert client.save() and client.save()
         assert kept.read_bytes() == backup != file.read_bytes()
+
+
+def test_saves_keep_each_file_that_redis_writes_meanwhile(port: int) -> None:
+    with running(f"redis-server --port {port} --dir data"):
+        written = []
+        for balance in (100, 250):
+            run_redis(balance)
+            written.append(Path("data/dump.rdb").read_bytes())
+            assert connect(port).save()
+    assert [Path("data", name).read_bytes() for name in ("dump.rdb.not-loaded", "dump.rdb.not-loaded.2")] == written
+
+
+def image_command(**variables: str) -> str:
+    """The arguments with which the image starts the program when it has no command."""
+    Path("bin").mkdir(exist_ok=True)
+    Path("bin/martlet").write_text('#!/bin/sh\necho "$@"\n')
+    Path("bin/martlet").chmod(0o755)
+    command = json.loads((harness.ROOT / "deploy/Containerfile").read_text().rpartition("\nCMD ")[2])
+    return subprocess.check_output(["/bin/sh", harness.ROOT / "deploy/entrypoint", *command], text=True, timeout=120,
+                                   env={"PATH": str(Path("bin").absolute()), **variables}).strip()
+
+
+@pytest.mark.parametrize("has_file, is_member", [(True, False), (False, False), (True, True)], ids=["takeover", "new-volume", "member"])
+def test_the_image_without_a_command_saves(port: int, monkeypatch: pytest.MonkeyPatch, has_file: bool, is_member: bool) -> None:
+    variables = {"MARTLET_NODE_DATA_DIR": "data", "MARTLET_LISTEN_PLAIN": f"127.0.0.1:{port}"}
+    variables |= {f"MARTLET_LISTEN_{name}": f"127.0.0.1:{port + offset}" for offset, name in enumerate(("CLUSTER", "PEER", "ADMIN"), 1)}
+    variables |= {"MARTLET_CLUSTER_SECRET": "0123456789abcdef"} if is_member else {}
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    if has_file:
+        run_redis(100)
+    line = image_command(**variables)
+    assert not is_member or line == "serve"
+    with running(line):
+        assert connect(port).set("balance", 250) and connect(port).save()
+    with redis_on(Path("data/dump.rdb")) as loaded:
+        assert connect(loaded).get("balance") == "250"
+    assert not Path("data/dump.rdb.not-loaded").exists()
 
 
 def test_a_failed_save_keeps_the_last_file(port: int) -> None:

@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import shutil
+import socket
 import subprocess
 from pathlib import Path
 
@@ -212,6 +213,183 @@ def test_redis_data_is_imported_once_or_refused(port):
     with running(line):
         assert connect(port, password="s3cret").get("key") == "new"
     assert Path("dump.rdb").read_bytes() == dump
+
+
+def run_redis(balance, *options, saves=True):
+    """Leaves Redis's files in the directory data."""
+    Path("data").mkdir(exist_ok=True)
+    with harness.redis_server("--dir", str(Path("data").absolute()), *options) as (source, _):
+        wait_until(lambda: not connect(source).info("persistence")["loading"], 10, "Redis loads its files")
+        assert connect(source).set("balance", balance)
+        if saves:
+            connect(source).save()
+
+
+def own_listeners(port):
+    return " ".join(f"--listen.{name} 127.0.0.1:{port + offset}" for offset, name in enumerate(("cluster", "peer", "admin"), 1))
+
+
+def copy_data():
+    """As `cp -r` does, with new modification times. The RDB file is the oldest."""
+    Path("data").rename("original")
+    Path("data").mkdir()
+    shutil.copy("original/dump.rdb", "data")
+    shutil.copytree("original", "data", copy_function=shutil.copy, ignore=shutil.ignore_patterns("dump.rdb"), dirs_exist_ok=True)
+    shutil.rmtree("original")
+
+
+def files_of(directory):
+    return {path: path.read_bytes() for path in Path(directory).rglob("*") if path.is_file()}
+
+
+@pytest.mark.parametrize("history", ["imported", "saved", "began-empty", "no-checksum", "aof", "copied", "0.4.0", "0.4.0-copied", "0.4.0-began-empty"])
+def test_a_second_cutover_is_refused_until_one_side_is_chosen(port, history):
+    line = f"redis-server --port {port} --dir data"
+    options = {"no-checksum": ("--rdbchecksum", "no"), "aof": ("--appendonly", "yes", "--appendfsync", "always")}.get(history, ())
+    if "began-empty" not in history:
+        run_redis(200, *(() if history == "aof" else options))
+    with running(line):
+        assert connect(port).set("balance", 100)
+        assert history != "saved" or connect(port).save()
+    if "0.4.0" in history:
+        Path("data/redis-files").unlink(missing_ok=True)
+    run_redis(250, *options, saves=history != "aof")
+    if "copied" in history:
+        copy_data()
+    newer, before = "appendonlydir" if history == "aof" else "dump.rdb", files_of("data")
+    for flags in (" --check", ""):
+        status, text = run(line + flags)
+        assert status == 65 and f"data/{newer}: this Redis data is new or has changed" in text and f"rename data/{newer}" in text, text
+    assert files_of("data") == before
+    Path("redis").mkdir()
+    Path("data", newer).rename(Path("redis", newer))
+    with running(line):
+        assert connect(port).get("balance") == "100"
+    if history == "imported":
+        with running(f"redis-server --port {port} --dir redis"):
+            assert connect(port).get("balance") == "250"
+
+
+@pytest.mark.parametrize("missing", [(), ("redis-files",), ("redis-files", "rdb-fingerprint")], ids=["current", "0.4.0", "0.4.0-no-directive"])
+def test_a_copied_volume_with_an_imported_file_starts(port, missing):
+    line = f"redis-server --port {port} --dir data"
+    run_redis(200)
+    # A file from the second in which the node last ran would be ambiguous.
+    saved = int(Path("data/dump.rdb").stat().st_mtime)
+    wait_until(lambda: Path("clock").touch() or Path("clock").stat().st_mtime > saved + 1, 5, "the next second")
+    with running(line):
+        assert connect(port).set("balance", 100)
+    for name in missing:
+        Path("data", name).unlink(missing_ok=True)
+    copy_data()
+    Path("data/dump.rdb").touch()
+    for _ in range(2):
+        with running(line):
+            assert connect(port).get("balance") == "100"
+
+
+def test_an_export_or_an_imported_file_in_the_directory_is_no_conflict(port):
+    line = f"redis-server --port {port} --dir data {own_listeners(port)}"
+    cluster = f"--connect 127.0.0.1:{port + 1}"
+    with running(line):
+        assert run(f"export {cluster} --out data/dump.rdb")[0] == 0
+    with running(line):
+        run_redis(250)
+        assert run(f"{line} --check")[0] == 65
+        assert run(f"import data/dump.rdb {cluster}")[0] == 0
+    with running(line):
+        assert connect(port).get("balance") == "250"
+
+
+def test_a_takeover_reports_search_indexes_and_keeps_their_file(port):
+    file = Path("dump.rdb")
+    file.write_bytes(original := rdb_with_module("ft_index0"))
+    with running(f"redis-server --port {port}"):
+        log = Path("redis-server.log").read_text()
+        assert "search indexes" in log and "FT.CREATE" in log and "Keep the file" in log and "no longer needed" not in log, log
+        assert connect(port).get("key") == "value" and connect(port).save()
+        assert Path("dump.rdb.not-loaded").read_bytes() == original != file.read_bytes()
+
+
+@pytest.mark.parametrize("module, expected", [("ft_index0", "FT.CREATE"), ("Vk-Search", "FT.CREATE"), ("graphdata", "graphdata has saved")])
+def test_import_says_what_a_module_has_saved(module, expected):
+    Path("dump.rdb").write_bytes(rdb_with_module(module))
+    status, text = run("import dump.rdb --verify")
+    assert status == 0 and expected in text and "not imported" in text, text
+
+
+def rdb_with_module(name):
+    """A file with one key, and data of a module that belongs to no key."""
+    letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+    identifier = sum(letters.index(letter) << (58 - 6 * place) for place, letter in enumerate(name))
+    module = b"\xf7\x81" + identifier.to_bytes(8, "big") + b"\x02\x01\x02\x01\x05\x03idx\x00"
+    return b"REDIS0010\xfa\x09redis-ver\x057.2.0" + module + b"\xfe\x00\x00\x03key\x05value\xff" + bytes(8)
+
+
+def listeners(process):
+    """The addresses on which a process listens for TCP."""
+    sockets = set()
+    for link in Path(f"/proc/{process.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            sockets.add(os.readlink(link))
+    found = set()
+    for table, family in ("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6):
+        path = Path(f"/proc/{process.pid}/net/{table}")
+        for row in map(str.split, path.read_text().splitlines()[1:] if path.exists() else []):
+            if row[3] == "0A" and f"socket:[{row[9]}]" in sockets:
+                host, number = row[1].split(":")
+                packed = b"".join(int(word, 16).to_bytes(4, "little") for word in re.findall(".{8}", host))
+                found.add((socket.inet_ntop(family, packed), int(number, 16)))
+    return found
+
+
+def use_image_listeners(monkeypatch, port):
+    for offset, name in enumerate(sorted(IMAGE)):
+        monkeypatch.setenv(name, f"{IMAGE[name].rpartition(':')[0]}:{port + 1 + offset}")
+
+
+@pytest.mark.parametrize("variant", ["", "image", "--requirepass s3cret --user app on nopass ~* +@all"], ids=["plain", "image", "open-user"])
+def test_a_socket_only_node_serves_no_data_over_tcp(port, monkeypatch, variant):
+    if variant == "image":
+        use_image_listeners(monkeypatch, port)
+        # The default port may be taken. One that is set stays unrestricted.
+        monkeypatch.setenv("MARTLET_LISTEN_ADMIN", f"127.0.0.1:{port}")
+    with running(f"redis-server --port 0 --unixsocket node.sock --unixsocketperm 700 {variant.replace('image', '')}") as process:
+        client = connect(unix_socket_path="node.sock", username="app" if "--user" in variant else None)
+        assert client.set("key", "value") and client.save()
+        log = Path("redis-server.log").read_text()
+        assert "is ready: cluster off" in log and "requirepass protects" not in log, log
+        peer, admin = (int(re.search(rf"{name} 127.0.0.1:(\d+)", log)[1]) for name in ("peer", "admin"))
+        assert listeners(process) >= {("127.0.0.1", peer), ("127.0.0.1", admin)}
+        for host, number in listeners(process):
+            assert host.startswith("127."), host
+            if number == peer:
+                continue
+            try:
+                socket.create_connection((host, number), timeout=120).close()
+            except OSError:
+                continue
+            node = {"admin_port": number}
+            assert harness.admin(node, "/readyz")[0] == 200
+            if variant != "image" or number != admin:
+                assert [harness.admin(node, path)[0] for path in ("/", "/topology", "/history", "/inventory", "/prefixes")] == [404] * 5
+
+
+@pytest.mark.parametrize("flags, reply, note", [
+    ("--requirepass s3cret", b"-NOAUTH", "stays open, and needs a password"),
+    (None, b"+PONG", "every local user can read and write"),
+], ids=["password", "requested"])
+def test_a_socket_only_node_keeps_a_protected_or_requested_cluster_port(port, flags, reply, note):
+    with running(f"redis-server --port 0 --unixsocket node.sock {flags or own_listeners(port)}"):
+        log = Path("redis-server.log").read_text()
+        with first_client(int(re.search(r"cluster 127.0.0.1:(\d+)", log)[1])) as client:
+            assert client.run("PING").startswith(reply) and note in log, log
+
+
+def test_bind_confines_all_listeners_of_the_image(port, monkeypatch):
+    use_image_listeners(monkeypatch, port)
+    with running(f"redis-server --bind 127.0.0.1 --listen.admin 127.0.0.1:{port}") as process:
+        assert listeners(process) == {("127.0.0.1", port + offset) for offset in range(len(IMAGE) + 1)}
 
 
 def test_tls_and_unix_sockets(port):

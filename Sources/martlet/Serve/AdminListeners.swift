@@ -8,17 +8,20 @@ import Settings
 /// A node's admin and metrics listeners. They may open before its event loops run, so their source can be replaced.
 final class AdminListeners {
     private let settings: NodeSettings
+    private let isRestricted: Bool
     private let credentials: CredentialWatch
     private let log: @Sendable (String) -> Void
     private var source: ReplaceableSource?
     private var taskThread: TaskThread?
     private var servers: [AdminRoutes.Purpose: AdminServer] = [:]
 
+    /// With `isRestricted`, the admin listener has only the paths of the metrics listener.
     init(
-        settings: NodeSettings, credentials: CredentialWatch,
+        settings: NodeSettings, isRestricted: Bool, credentials: CredentialWatch,
         log: @escaping @Sendable (String) -> Void
     ) {
         self.settings = settings
+        self.isRestricted = isRestricted
         self.credentials = credentials
         self.log = log
     }
@@ -58,7 +61,8 @@ final class AdminListeners {
         ])
         do {
             servers[purpose] = try AdminServer(
-                address: address, names: names, source: source, purpose: purpose, on: tasks(),
+                address: address, names: names, source: source,
+                purpose: isRestricted ? .metrics : purpose, on: tasks(),
                 credentials: { [credentials] in credentials.current }, log: log)
         } catch {
             let reason = (error as? SystemError)?.reason ?? "\(error)"

@@ -76,16 +76,20 @@ struct ServeCommand: ParsableCommand {
                     _ = try CredentialWatch(load().get().settings) { _, _ in }
                 }
             }
-            for text in warnings + configuration.redis.warnings {
+            for text in warnings + configuration.redis.warnings + configuration.access.warnings {
                 Console.error("martlet: warning: \(text)")
             }
-            for text in configuration.redis.summary { Console.print(text) }
+            for text in configuration.redis.summary + configuration.access.notes {
+                Console.print(text)
+            }
             return Console.print("the settings are valid")
         }
         let writer = try LogWriter(path: loaded.logFile)
         defer { writer.flush() }
-        try NodeServer(settings: loaded, writer: writer, foundsAlone: foundsAlone)
-            .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
+        try NodeServer(
+            settings: loaded, access: configuration.access, writer: writer, foundsAlone: foundsAlone
+        )
+        .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
     }
 }
 
@@ -104,13 +108,15 @@ func watchCredentials(
 /// A node and its admin listener, from start to end.
 private struct NodeServer {
     let settings: NodeSettings
+    let access: SocketOnlyAccess
     /// Whether a new node without seeds becomes a cluster of its own.
     let foundsAlone: Bool
     let logger: Logger
     let startedAt = SystemClock.now()
 
-    init(settings: NodeSettings, writer: LogWriter, foundsAlone: Bool) {
+    init(settings: NodeSettings, access: SocketOnlyAccess, writer: LogWriter, foundsAlone: Bool) {
         self.settings = settings
+        self.access = access
         self.foundsAlone = foundsAlone
         logger = Logger(label: "martlet") { _ in
             LineLogHandler(
@@ -131,15 +137,19 @@ private struct NodeServer {
             "martlet \(Program.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
         for warning in credentials.current.warnings { log(.warning, warning) }
-        for line in redis.summary { log(.info, line) }
-        for warning in redis.warnings { log(.warning, warning) }
+        for line in redis.summary + access.notes { log(.info, line) }
+        for warning in redis.warnings + access.warnings { log(.warning, warning) }
         exitOnSignalsDuringRecovery()
+        let clusterListen: Address
         do throws(CommandFailure) {
+            clusterListen = try access.clusterListen(insteadOf: settings.clusterListen)
             try redisData.load(log: log)
         } catch {
             throw failure(error.status, error.text)
         }
-        let admin = AdminListeners(settings: settings, credentials: credentials) {
+        let admin = AdminListeners(
+            settings: settings, isRestricted: access.restrictsAdminPort, credentials: credentials
+        ) {
             log(.warning, $0)
         }
         defer { admin.close() }
@@ -147,6 +157,7 @@ private struct NodeServer {
         let runtime: NodeRuntime
         do {
             var configuration = NodeConfiguration(settings, log: log)
+            configuration.settings.clusterListen = clusterListen
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared
@@ -223,10 +234,12 @@ private struct NodeServer {
                 }
                 switch log.line(missing: report.missing, now: .now) {
                 case .ready:
-                    let ports = runtime.listeners.loopPorts.map { "\($0)" }.joined(separator: " ")
+                    let isClosed = access.closesClusterPort
+                    let loopPorts = isClosed ? [] : runtime.listeners.loopPorts
+                    let ports = loopPorts.map { "\($0)" }.joined(separator: " ")
                     logger.info(
                         """
-                        node \(label) is ready: cluster \(runtime.listeners.cluster), standalone \
+                        node \(label) is ready: cluster \(isClosed ? "off" : "\(runtime.listeners.cluster)"), standalone \
                         \(runtime.listeners.plain.map { "\($0)" } ?? "off")\(ports.isEmpty ? "" : ", event loops on ports \(ports)")
                         """)
                     // Testcontainers and many scripts wait for these words of Redis.

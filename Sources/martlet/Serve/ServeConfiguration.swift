@@ -7,9 +7,10 @@ import Settings
 struct ServeConfiguration: Sendable {
     let settings: NodeSettings
     let redis: RedisTranslation
+    let access: SocketOnlyAccess
     /// Where a Redis with the same command line could have left its data.
     let redisDirectories: [String]
-    /// Where that Redis would save; `nil` for a node with only Martlet's own settings.
+    /// Where that Redis would save; `nil` for a node with only Martlet's own settings and no RDB file.
     let rdbLocation: RDBLocation?
 
     init(
@@ -37,10 +38,12 @@ struct ServeConfiguration: Sendable {
 
         var translated = redis.settings
         translated.sharesHost = invocation.isRedisServer && translated.port?.number ?? 6379 != 6379
+        var givenKeys: Set<String> = []
         settings = try NodeSettings.load(
             file: tomlFile, contents: bytes.map { String(decoding: $0, as: UTF8.self) },
             environment: environment, flags: flags, redis: translated,
-            runtimeParameters: runtimeParameterNames())
+            runtimeParameters: runtimeParameterNames(), visitGivenKey: { givenKeys.insert($0) })
+        access = SocketOnlyAccess(settings, redis, givenKeys: givenKeys)
         let replacesRedis = invocation.isRedisServer || !reader.directives.isEmpty
         let isDefault = settings.dataDirectory == NodeSettings.standard.dataDirectory
         let former = redis.directory ?? (replacesRedis && isDefault ? "." : settings.dataDirectory)
@@ -48,8 +51,10 @@ struct ServeConfiguration: Sendable {
             [settings.dataDirectory] + (former == settings.dataDirectory ? [] : [former])
         let base = former.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath
         let parts = "\(base)/\(former)".split(separator: "/").filter { $0 != "." }
+        // A backup job goes on copying a file that Redis has left, so `SAVE` must keep it current.
+        let hasFile = FileManager.default.fileExists(atPath: former + "/" + redis.rdbName)
         rdbLocation =
-            replacesRedis
+            replacesRedis || hasFile
             ? RDBLocation(directory: "/" + parts.joined(separator: "/"), name: redis.rdbName) : nil
     }
 }

@@ -16,6 +16,8 @@ struct RedisTranslation: Sendable {
     private(set) var declared = DeclaredMetadata()
     private(set) var warnings: [String] = []
     private(set) var problems: [SettingProblem] = []
+    /// Whether a `user` directive admits clients without a password.
+    private(set) var hasUserWithoutPassword = false
     private var applied: Set<String> = []
     private var unnecessary: Set<String> = []
     /// The last directive of each name, which overrides earlier ones.
@@ -97,9 +99,6 @@ struct RedisTranslation: Sendable {
         case "port":
             let port = try directive.port()
             if settings.port == nil { settings.port = (port, directive.location) }
-            if port == 0, last["tls-port"]?.text ?? "0" == "0" {
-                return .warning("the cluster port stays open on loopback; requirepass protects it")
-            }
         case "tls-port": try enableTLS(directive)
         case "unixsocket": try setPath("listen.unix", directive)
         case "unixsocketperm":
@@ -268,6 +267,7 @@ struct RedisTranslation: Sendable {
                 expected: "the rules of ACL SETUSER")
         }
         declared.users[name] = rules
+        if user.admits([]) { hasUserWithoutPassword = true }
         guard name == .standard else { return }
         settings.defaultUser = user.admits([]) ? .open(location: directive.location) : .protected
     }
