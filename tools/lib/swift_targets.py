@@ -74,3 +74,19 @@ class Chains:
             chains = [self._chain_to(dependency) for dependency in self._dependencies[target]]
             self._ending[target] = [*max(chains, key=self.cost, default=[]), target]
         return self._ending[target]
+
+
+class Estimate:
+    """How far a build has come, by the longest chain that still waits for a running target."""
+
+    def __init__(self, chains: Chains) -> None:
+        self._chains = chains
+        # An incremental build starts in the middle of the chain.
+        self._whole = self._done = 0.0
+
+    def fraction_done(self, running: list[str]) -> float:
+        """Never falls."""
+        if remaining := max(map(self._chains.remaining, running), default=0):
+            self._whole = max(self._whole, remaining)
+            self._done = max(self._done, 1 - remaining / self._whole)
+        return self._done
