@@ -1,6 +1,7 @@
 import ControlPlane
 
-/// Decides from successive status reports whether the cluster is healthy and every replica has caught up.
+/// Decides from successive status reports whether a node may be stopped: the cluster is healthy, and every replica exists and
+/// has caught up.
 ///
 /// One report is not enough: its figures can be a second old, and under load every follower lags a little. So each replica
 /// must answer its leader after the check began, and store all that was committed then. This works with every release.
@@ -39,6 +40,16 @@ package struct ClusterCheck {
         return milliseconds < Self.limitMilliseconds ? .undecided : .failed(lagging)
     }
 
+    /// The risks of stopping a node that remain after the check has passed, because waiting would not end them.
+    package static func caveats(in report: StatusReport) -> [String] {
+        // Nodes don't report their seeds, so the remedy can't be verified.
+        let hasGrownFromOne = report.cluster.founders == 1 && report.nodes.count > 1
+        let seeds =
+            "this cluster grew from one node. Unless that node has the others in cluster.seeds, or cluster.bootstrap = "
+            + "\"manual\", it bootstraps an empty cluster and accepts writes if it loses its data directory"
+        return [FaultTolerance(report).limit, hasGrownFromOne ? seeds : nil].compactMap(\.self)
+    }
+
     private func isCurrent(
         _ replica: StatusReport.Replica, in group: StatusReport.Shard, after milliseconds: Int
     ) -> Bool {
@@ -50,8 +61,8 @@ package struct ClusterCheck {
 
     /// The first non-empty class of reasons, because the later ones mostly repeat it.
     private static func obstacles(in report: StatusReport) -> [String] {
-        // Clusters of one or two nodes always have the first warning, and the second outlasts its cause by up to
-        // `journal.retention`. Neither may block an upgrade.
+        // Clusters of one or two nodes always have the first warning, so ``FaultTolerance`` decides instead. The second
+        // outlasts its cause by up to `journal.retention`. Neither may block an upgrade.
         let tolerated: [String?] = [
             ProblemCode.noFaultTolerance.rawValue, ProblemCode.recoveryWindowShrunk.rawValue,
         ]
@@ -72,11 +83,13 @@ package struct ClusterCheck {
             ProblemCode.staleDataDirectory.rawValue, ProblemCode.copiedDataDirectory.rawValue,
         ]
         let causes = (report.problems ?? []).filter { directoryCodes.contains($0.code) }.map(\.what)
-        return [causes, report.missing, problems, emptyNodes, nodes, moves].first { !$0.isEmpty }
-            ?? []
+        let voters = FaultTolerance(report).obstacles
+        return [causes, report.missing, problems, emptyNodes, nodes, moves, voters].first {
+            !$0.isEmpty
+        } ?? []
     }
 }
 
 extension StatusReport {
-    fileprivate var groups: [Shard] { (directory.map { [$0] } ?? []) + shards }
+    var groups: [Shard] { (directory.map { [$0] } ?? []) + shards }
 }

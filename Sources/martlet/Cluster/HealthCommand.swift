@@ -23,7 +23,7 @@ struct HealthCommand: ParsableCommand {
 
     @Flag(
         help:
-            "Check the whole cluster: no warning, every node alive, every replica caught up. Takes 2 to 5 s."
+            "Check the whole cluster: no warning, every node alive, every replica present and caught up. Takes 2 to 5 s."
     )
     var cluster = false
 
@@ -52,7 +52,11 @@ struct HealthCommand: ParsableCommand {
         var milliseconds = 0
         while true {
             switch check.verdict(on: report, after: milliseconds) {
-            case .passed: return
+            case .passed:
+                for caveat in ClusterCheck.caveats(in: report) {
+                    Console.error("martlet: warning: \(caveat.escapedForTerminal)")
+                }
+                return
             case .failed(let reasons):
                 throw CommandFailure(
                     .unavailable, "the cluster is not ready: " + reasons.joined(separator: "; "))
