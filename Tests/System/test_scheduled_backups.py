@@ -176,6 +176,36 @@ def test_only_a_good_backup_prunes_and_is_recorded(nodes: LocalCluster, host: Ho
     assert began <= json.loads(status(nodes, "--json"))["cluster"]["lastBackup"] / 1000 <= time.time()
 
 
+@pytest.mark.parametrize(("loss", "is_remote"), [("all keys", True), ("most data", False)])
+def test_the_last_backup_before_a_data_loss_is_kept(tmp_path: Path, loss: str, is_remote: bool) -> None:
+    host = Host(tmp_path)
+    store = host.directory / "remote" if is_remote else host.directory
+    variables = {"BACKUP_REMOTE": f":local:{store}", "RCLONE_CONFIG": "/dev/null"} if is_remote else {}
+    years = iter(range(2000, 2010))
+    with harness.cluster(1, ["cluster.shards=4"]) as single, harness.client_of(single, 1) as client:
+        def back_up() -> tuple[str, str]:
+            output = host.run("martlet-backup", "run", connect(single), **variables)
+            # Names have a resolution of one second.
+            name = f"martlet_{next(years)}0101T000000Z.backup"
+            max(store.glob("*.backup")).rename(store / name)
+            return name, output
+
+        value = "x" * (10 if loss == "all keys" else 50_000)
+        client.set("key", value)
+        back_up()
+        good, _ = back_up()
+        client.delete("key")
+        if loss == "most data":
+            client.set("heartbeat", 1)
+        later = [back_up() for _ in range(3)]
+        assert set(os.listdir(store)) == {good, later[1][0], later[2][0]}
+        assert f"warning: keeping {good}" in later[2][1]
+
+        client.set("key", value)
+        restored, output = back_up()
+        assert set(os.listdir(store)) == {later[2][0], restored} and "keeping" not in output
+
+
 @pytest.mark.parametrize(("name", "value"), [
     ("KEEP", "0"), ("KEEP", "-1"), ("KEEP", "7d"), ("PREFIX", ".*"), ("DIRECTORY", ""), ("DIRECTORY", "/usr"),
     ("REMOTE", "bucket/path"), ("REMOTE", "s3://bucket")])
