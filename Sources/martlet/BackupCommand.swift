@@ -138,20 +138,24 @@ struct BackupCommand: ParsableCommand {
         try refuseRemoteOutput(
             out, advice: "martlet backup --out - | rclone rcat REMOTE:BUCKET/NAME")
         let access = try options.access()
-        let report = options.reporter { (progress: BackupProgress) in
-            "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
-        }
-        guard out == "-" else {
-            let done = try BackupTaker.run(
-                access, to: out, version: Program.version, report: report)
-            return Console.print("\(out): \(text(of: done))")
-        }
-        guard isatty(STDOUT_FILENO) == 0 else {
+        guard out != "-" || isatty(STDOUT_FILENO) == 0 else {
             throw CommandFailure(
                 .usage, "--out -: standard output is a terminal; give it a file or a pipe")
         }
-        let done = try BackupTaker.stream(
-            access, folder: diskSpoolDirectory, version: Program.version, report: report)
+        let show = options.reporter { (progress: BackupProgress) in
+            "backed up \(counted(progress.shardCount, "shard")), \(sizeText(progress.byteCount))"
+        }
+        let done = try BackupStallWatch.watching(access, isQuiet: options.quiet) { noteProgress in
+            let report = { (progress: BackupProgress) in
+                noteProgress()
+                show(progress)
+            }
+            return out == "-"
+                ? try BackupTaker.stream(
+                    access, folder: diskSpoolDirectory, version: Program.version, report: report)
+                : try BackupTaker.run(access, to: out, version: Program.version, report: report)
+        }
+        guard out == "-" else { return Console.print("\(out): \(text(of: done))") }
         if !options.quiet { Console.error("the backup is complete: \(text(of: done))") }
     }
 
