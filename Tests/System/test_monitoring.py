@@ -177,3 +177,27 @@ def test_failure_of_a_peer(nodes, clients, fail, recover, number):
         nodes.wait_leads(number)
         work(clients[0])
         expect(lambda: [counters(client) for client in (*clients, late)], [after(2)] * 4 + [after(1)])
+
+
+def test_the_admin_port_masks_credentials_in_key_names():
+    token = "Xk39QzaB7mPw2LcV8nRt5YhD"
+    # Nodes report 64 bytes of a slow command's key, which leaves too little of the last token to look like one.
+    long = "a:" * 24
+    shown = {f"session:{token}": "session:…", f"laravel:{token}": "laravel:Xk39QzaB…", long + token: f"{long}Xk39QzaB…", "cart:7": "cart:7"}
+    with harness.cluster(1, ["cluster.shards=1"]) as nodes, harness.client_of(nodes, 1) as client:
+        def keys(path, part):
+            return {entry["key"] for entry in json.loads(harness.admin(nodes.nodes[0], path)[1]).get(part, []) if "key" in entry}
+
+        client.config_set("slowlog-log-slower-than", 0)
+        # One at a time, because a node reports only its five slowest commands of each second.
+        for count, key in enumerate(shown, 1):
+            client.get(key)
+            wait_until(lambda: len(keys("/history", "slow")) == count, 30, f"{key} is listed")
+        assert keys("/history", "slow") == set(shown.values())
+
+        assert client.execute_command("LOCK.ACQUIRE", f"lock:sess:{token}", "me", "PX", 600_000)
+        for stream in (f"token:{token}", "EmailNotificationsQueue"):
+            client.xadd(stream, {"a": 1})
+            client.xgroup_create(stream, "readers", 0)
+        wait_until(lambda: len(keys("/topology", "streams")) == 2 and keys("/topology", "locks"), 30, "the streams and the lock are listed")
+        assert keys("/topology", "streams") == {"token:…", "EmailNotificationsQueue"} and keys("/topology", "locks") == {"lock:sess:…"}

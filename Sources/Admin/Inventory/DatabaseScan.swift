@@ -126,21 +126,8 @@ struct DatabaseScan: Sendable {
             largest: pass.largest)
     }
 
-    /// Where to cut a word of at least 20 characters with a digit or capital letter. Its first characters may be a name, as in `session_…`.
-    private static func startOfToken(in name: [UInt8]) -> Int? {
-        name.split { ":. ".utf8.contains($0) }
-            .first { $0.count >= 20 && $0.contains { 0x30...0x39 ~= $0 || 0x41...0x5A ~= $0 } }
-            .map { $0.startIndex + 8 }
-    }
-
-    /// The ID of a session or token is a credential, so it is left out.
     private static func label(_ name: [UInt8]) -> String {
-        if let end = [KeyPrefix.endOfLibraryName(in: name), startOfToken(in: name)].compactMap({
-            $0
-        }).min() {
-            return InventoryReport.text(ofName: Array(name[..<end])) + "…"
-        }
-        return InventoryReport.text(ofName: name)
-            + (name.count < InventoryQuery.nameByteLimit ? "" : "…")
+        KeyMask.label(
+            name, truncatedAt: InventoryQuery.nameByteLimit, text: InventoryReport.text(ofName:))
     }
 }

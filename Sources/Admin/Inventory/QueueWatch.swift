@@ -91,7 +91,11 @@ struct QueueWatch: Sendable {
             if queue.name == nil, jobs?.values.max() ?? 0 == 0 { continue }
             var row = InventoryReport.Queue(
                 library: queue.library.rawValue,
-                name: queue.name.map(InventoryReport.text(ofName:)),
+                name: queue.name.map {
+                    queue.library == .martlet
+                        ? KeyMask.streamLabel($0, text: InventoryReport.text(ofName:))
+                        : InventoryReport.text(ofName: $0)
+                },
                 database: queue.database.number, jobs: jobs)
             if let summary = summaries[queue] { row.describe(summary) }
             if let count = jobs?[waiting] {

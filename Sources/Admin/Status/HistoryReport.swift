@@ -26,7 +26,7 @@ package struct HistoryReport: Codable, Equatable, Sendable {
         package var at: Int64
         var microseconds: Int64
         package var command: String
-        /// The beginning of its first key; absent for a command without keys.
+        /// The beginning of its first key, masked by ``KeyMask``; absent for a command without keys.
         package var key: String?
         /// Who sent it; absent where the node that did it doesn't know.
         package var client: String?
@@ -59,7 +59,9 @@ extension HistoryReport {
                     node: node.description, at: command.seconds, microseconds: command.microseconds,
                     command: command.name,
                     key: command.key.isEmpty
-                        ? nil : String(decoding: command.key, as: UTF8.self),
+                        ? nil
+                        : KeyMask.label(
+                            command.key, truncatedAt: Telemetry.SlowCommand.keyByteLimit),
                     client: command.client == "?:0" ? nil : command.client)
             }, problems: problems,
             proxies: history.proxySamples(now: now).map { samples in

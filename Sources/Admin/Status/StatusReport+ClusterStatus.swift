@@ -131,7 +131,8 @@ extension StatusReport.Progress {
 extension StatusReport.Stream {
     package init(_ stream: BusyKeys.Stream) {
         self.init(
-            key: stream.isSharded && stream.name.key.isEmpty ? nil : stream.name.text,
+            key: stream.isSharded && stream.name.key.isEmpty
+                ? nil : KeyMask.streamLabel(stream.name.key),
             database: stream.name.database.number,
             group: String(decoding: stream.group, as: UTF8.self), lag: stream.lag,
             pending: stream.pendingCount, dead: stream.deadLetterCount)
@@ -141,13 +142,15 @@ extension StatusReport.Stream {
 extension StatusReport.Lock {
     package init(_ lock: BusyKeys.Lock) {
         self.init(
-            key: lock.name.text, database: lock.name.database.number, holders: lock.holderCount,
+            key: KeyMask.label(lock.name.key, truncatedAt: BusyKeys.Name.byteLimit),
+            database: lock.name.database.number, holders: lock.holderCount,
             waiting: lock.waitingCount, until: lock.end)
     }
 }
 
 extension BusyKeys.Name {
-    fileprivate var text: String { String(decoding: key, as: UTF8.self) }
+    /// The length at which nodes truncate these names.
+    fileprivate static let byteLimit = 128
 }
 
 extension StatusReport.Activity {
