@@ -39,9 +39,15 @@ struct SpreadCommand: ParsableCommand {
         }
         let wish: SpreadEditor.Wish =
             cancel ? .cancel : isChange ? .change(adding: add, removing: remove) : .list
+        var tally = MoveTally()
+        let show = options.reporter { (status: SpreadEditor.Status) in Self.progress(status, tally)
+        }
+        let report = { (status: SpreadEditor.Status) in
+            tally.add(status.movedCount, isUndoing: status.isCancelled)
+            show(status)
+        }
         guard
-            let status = try SpreadEditor.run(
-                options.access(), wish, report: detach ? nil : options.reporter(Self.progress))
+            let status = try SpreadEditor.run(options.access(), wish, report: detach ? nil : report)
         else {
             let text = "every key of database 0 is spread, because plain.database0 is \"sharded\""
             guard remove.isEmpty, !cancel else { throw CommandFailure(.usage, text) }
@@ -50,16 +56,19 @@ struct SpreadCommand: ParsableCommand {
         Console.print(
             "spread prefixes: \(status.prefixes.isEmpty ? "(none)" : status.prefixes.joined(separator: " "))"
         )
-        if status.percentDone != nil { Console.print(Self.progress(status)) }
+        if status.percentDone != nil { Console.print(Self.progress(status, nil)) }
     }
 
-    private static func progress(_ status: SpreadEditor.Status) -> String {
+    /// A single answer has no `tally`: its count omits what earlier leaders have moved.
+    private static func progress(_ status: SpreadEditor.Status, _ tally: MoveTally?) -> String {
         let (action, remedy) =
             status.isCancelled
             ? ("undoing the move", "fix that")
             : ("moving", "fix that, or run martlet spread --cancel")
-        let text =
-            "\(action): \(status.percentDone ?? 100) % done, \(counted(status.movedCount, "key")) so far"
+        let keys = tally.map {
+            ", \($0.isLowerBound ? "at least " : "")\(counted($0.count, "key")) so far"
+        }
+        let text = "\(action): \(status.percentDone ?? 100) % done\(keys ?? "")"
         return status.obstacle.map { "\(text); waiting (\($0)): \(remedy)" } ?? text
     }
 }

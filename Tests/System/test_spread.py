@@ -280,3 +280,30 @@ def test_keys_survive_splits_and_restarts():
         client = client_of(nodes, 2)
         assert contents(client) == KEYS and all(client.ttl(key) > 0 for key in KEYS)
         wait_until(lambda: sum(counts := key_counts(nodes)) == 800 and min(counts) > 0, 30, "every shard has its part")
+
+
+def test_the_count_of_moved_keys_survives_a_leader_change():
+    with harness.cluster(1, SETTINGS) as nodes:
+        spread(nodes, "--add", "other:")
+        client_of(nodes).mset({f"cache:{number}": "x" * 1000 for number in range(2000)})
+        # The move stalls once a destination has used up its part of the quota.
+        configure(nodes, "maxmemory-databases", "0:noeviction:2mb")
+        command = subprocess.Popen([MARTLET, "spread", connect(nodes), "--add", "cache:"], stderr=subprocess.PIPE, text=True)
+        try:
+            def progress():
+                line = command.stderr.readline()
+                return int(re.search(r"(\d+) keys? so far", line)[1]), line
+
+            while "waiting" not in (before := progress())[1]:
+                pass
+            assert before[0] > 0
+            nodes.restart(1)
+            while "at least" not in (after := progress())[1]:
+                assert after[0] >= before[0], after
+            assert before[0] <= after[0] < 2000
+            assert "so far" not in martlet("spread", connect(nodes))
+            configure(nodes, "maxmemory-databases", "")
+            command.communicate(timeout=300)
+            assert command.returncode == 0
+        finally:
+            harness.end_process(command)
