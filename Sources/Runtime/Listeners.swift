@@ -36,15 +36,16 @@ final class Listeners {
             }
             return try UDPSocket(loop: loop, address: address, onReceive: receive)
         }
-        let cluster = try Self.open("cluster", configuration.settings.clusterListen, on: loop, fail)
-        {
-            accept($0, .cluster, nil)
+        var cluster: TCPListener?
+        if configuration.opensClusterPort {
+            cluster = try Self.open("cluster", configuration.settings.clusterListen, on: loop, fail)
+            { accept($0, .cluster, nil) }
         }
         var plain: TCPListener?
         if let address = configuration.settings.plainListen {
             plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain, nil) }
         }
-        var all = [peer, cluster] + (plain.map { [$0] } ?? [])
+        var all = [peer, cluster, plain].compactMap { $0 }
         if let address = configuration.settings.sentinelListen {
             let bound = try sentinel.start(
                 on: address, loop, names: configuration.settings.sentinel.masterNames)
@@ -61,9 +62,10 @@ final class Listeners {
         } else {
             advertisedReplica = nil
         }
-        let clusterAddress = cluster.boundAddress ?? configuration.settings.clusterListen
+        let clusterAddress = cluster?.boundAddress ?? configuration.settings.clusterListen
         let (step, told) = (
-            configuration.settings.loopPortStep, configuration.advertised.cluster.port
+            cluster == nil ? 0 : configuration.settings.loopPortStep,
+            configuration.advertised.cluster.port
         )
         advertisedLoopPorts = try Self.loopPorts(
             behind: told == 0 ? clusterAddress.port : told, step, count: loopCount)

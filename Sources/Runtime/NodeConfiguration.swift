@@ -14,6 +14,8 @@ package struct NodeConfiguration: Sendable {
     package let sentinelAddress: Address?
     package let replicaAddress: Address?
 
+    /// Whether the node listens on the cluster port and the event loops' ports.
+    package var opensClusterPort = true
     /// Until ``NodeRuntime/use(_:)``.
     package var credentials = NodeCredentials()
     /// Has `tls-…` parameters take the place of settings, by ``NodeRuntime/use(_:)``, then says why not, or `nil`. Must not block.

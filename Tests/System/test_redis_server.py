@@ -365,10 +365,6 @@ def test_a_socket_only_node_serves_no_data_over_tcp(port, monkeypatch, variant):
             assert host.startswith("127."), host
             if number == peer:
                 continue
-            try:
-                socket.create_connection((host, number), timeout=120).close()
-            except OSError:
-                continue
             node = {"admin_port": number}
             assert harness.admin(node, "/readyz")[0] == 200
             if variant != "image" or number != admin:

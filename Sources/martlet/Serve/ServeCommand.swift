@@ -140,9 +140,7 @@ private struct NodeServer {
         for line in redis.summary + access.notes { log(.info, line) }
         for warning in redis.warnings + access.warnings { log(.warning, warning) }
         exitOnSignalsDuringRecovery()
-        let clusterListen: Address
         do throws(CommandFailure) {
-            clusterListen = try access.clusterListen(insteadOf: settings.clusterListen)
             try redisData.load(log: log)
         } catch {
             throw failure(error.status, error.text)
@@ -157,7 +155,7 @@ private struct NodeServer {
         let runtime: NodeRuntime
         do {
             var configuration = NodeConfiguration(settings, log: log)
-            configuration.settings.clusterListen = clusterListen
+            configuration.opensClusterPort = !access.closesClusterPort
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared
@@ -235,8 +233,7 @@ private struct NodeServer {
                 switch log.line(missing: report.missing, now: .now) {
                 case .ready:
                     let isClosed = access.closesClusterPort
-                    let loopPorts = isClosed ? [] : runtime.listeners.loopPorts
-                    let ports = loopPorts.map { "\($0)" }.joined(separator: " ")
+                    let ports = runtime.listeners.loopPorts.map { "\($0)" }.joined(separator: " ")
                     logger.info(
                         """
                         node \(label) is ready: cluster \(isClosed ? "off" : "\(runtime.listeners.cluster)"), standalone \
