@@ -30,7 +30,7 @@ let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefau
 let strict = common + [internalImports]
 /// For targets that no request passes through. Their code generation can use all cores.
 let cold = base + [internalImports]
-/// For the command line, the settings, the admin API and most tests.
+/// For the command line, the settings and most tests.
 let unoptimized =
     cold + [
         // A separate job for the module would parse the target and expand its macros a second time.
@@ -238,7 +238,7 @@ let package = Package(
             name: "Admin",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "ControlPlane", "Telemetry",
-            ], swiftSettings: unoptimized),
+            ], swiftSettings: cold),
         .target(
             name: "CommandLineSupport",
             dependencies: ["Admin", "CVersion", "EventLoop", argumentParser],
