@@ -49,7 +49,7 @@ jobs:
         if: github.ref_type != 'tag'
         run: .ci/run
         env:
-          CI_BASE: ${{ github.event.pull_request.base.sha }}
+          CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
       - name: Run every test
         if: github.ref_type == 'tag'
         run: tools/test --all

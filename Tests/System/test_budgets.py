@@ -61,5 +61,6 @@ def test_search_for_a_shifted_seed_is_reported_apart_from_the_budget(tmp_path):
         return done.returncode, results.from_teeth(done.stdout)
 
     assert teeth("vote-not-persisted") == (0, results.Result(1))
+    assert teeth("vote-not-persistd") == (2, None)
     status, result = teeth()
     assert (status, result.passed, result.failures) == (1, 2, ["no seed finds hidden"]) and result.repair_seconds >= 1

@@ -169,7 +169,7 @@ def one_full_disk(durability):
                 wait_until(says_so, 20, "/readyz says that the disk is full")
                 before = workers[0].load.outcomes["done"]
                 time.sleep(2)
-                wait_until(lambda: workers[0].load.outcomes["done"] > before + 50, 2, "writes go on")
+                assert workers[0].load.outcomes["done"] > before + 50, "writes go on"
                 assert leads_nothing(nodes, number), "a full node is given nothing to lead"
             wait_until(lambda: disk_state(nodes, number) == "ok", 10, "there is room again")
         log = (nodes.path / "node-1" / "node.log").read_text()

@@ -63,7 +63,8 @@ def test_no_seed_runs_twice():
 
 @pytest.mark.parametrize("path, added", [
     ("Tests/Models/spread.pml", {"model"}), ("Tests/System/test_faults.py", {"test_faults.py"}),
-    ("Sources/Backup/Archive/File.swift", {"test_scheduled_backups.py"}), ("tools/bench-size", set()), ("README.md", set())])
+    ("Sources/Backup/Archive/File.swift", {"test_scheduled_backups.py"}),
+    ("Sources/Consensus/RaftGroup.swift", {"seeds 1..294", "test_faults.py", "test_no_elections.py"}), ("tools/bench-size", set()), ("README.md", set())])
 def test_changed_path_selects_its_jobs(path, added):
     assert names(rotation.plan(CATALOG, COSTS, [], [path], 0).checks) - names(rotation.fixed(CATALOG)) == added
 
@@ -73,12 +74,12 @@ def test_change_of_everything_stays_below_the_ceiling_and_names_what_it_omits():
     for each in SLICES:
         plan = rotation.plan(CATALOG, COSTS, each, [path for check in changed for path in check.paths], 0)
         assert plan.omitted and rotation.total_cost(CATALOG, plan.checks, COSTS) <= rotation.CEILING_CPU_SECONDS
-        assert names(plan.checks) >= names(rotation.fixed(CATALOG))
+        assert names(plan.checks) >= {*names(rotation.fixed(CATALOG)), max(names(each), key=COSTS.get)}
         assert names(plan.checks) ^ names(plan.omitted) == names(rotation.fixed(CATALOG) + changed + each)
 
 
 def test_changed_jobs_run_beyond_the_limit():
-    changed = ["deploy", "Sources/Journal", "Tests/System/test_eviction.py", "Tests/System/libraries", "Tests/System/bulk",
+    changed = ["deploy", "Tests/System/test_eviction.py", "Tests/System/libraries", "Tests/System/bulk",
                "Tests/System/failover", "Tests/System/test_splits.py"]
     wanted = names(rotation.plan(CATALOG, COSTS, [], changed, 0, 1e9, 1e9).checks)
     plans = [rotation.plan(CATALOG, COSTS, each, changed, 0) for each in SLICES]
@@ -104,7 +105,7 @@ def test_changed_paths(tmp_path):
         git("commit", "-qm", name, hour=hour)
 
     def changed(base=""):
-        return set(rotation.changed_paths(tmp_path, base))
+        return set(rotation.changed_paths(tmp_path, rotation.base_commit(tmp_path, base)))
 
     git("init", "-q")
     commit("first", 0)

@@ -18,6 +18,7 @@ if [ -n "$INTERRUPTED" ] && [ "$call" = "$INTERRUPTED" ]; then
     kill -TERM "$(ps -o ppid= -p $PPID)" && sleep 60
 fi
 [ "$call" != "$FAILING" ] || exit 1
+case $FAILING_LONG:$call in 1:python*--long*) exit 1 ;; esac
 case $call in teeth*) echo "1 of 1 planted bugs found" ;; esac
 echo "1 passed, 0 failed"
 """
@@ -71,9 +72,40 @@ def test_failed_repeats_only_what_failed(repository):
     assert repository.run("test --failed") == []
 
 
+def test_failed_keeps_the_rounds_of_a_long_run(repository):
+    [call] = starting("python", repository.run("test test_locks.py --long", 1, FAILING_LONG="1"))
+    assert starting("python", repository.run("test --failed", 1, FAILING_LONG="1")) == [call]
+
+
 def test_failed_includes_what_a_failed_prerequisite_prevented(repository):
     assert starting("model", repository.run("test model", 1, FAILING="setup --extended")) == []
     assert starting("model", repository.run("test --failed")) == ["model-check "]
+
+
+@pytest.mark.parametrize("again", ["--failed", "--resume", "--resume --jobs 2"])
+@pytest.mark.parametrize("failing", ["model-check ", "setup --extended --apt-only"])
+def test_no_rerun_forgets_a_failure(repository, again, failing):
+    repository.run("test lint")
+    repository.run("test model lint", 1, FAILING=failing)
+    calls = repository.run(f"test {again}")
+    assert starting(("model", "python", "swift test"), calls) == ["model-check "]
+
+
+def test_failed_keeps_the_jobs_of_other_parts(repository):
+    repository.run("test model lint", 1, FAILING="setup --extended")
+    assert starting(("model", "lint"), repository.run("test --failed --only lint")) == ["lint "]
+    assert starting(("model", "lint"), repository.run("test --failed")) == ["model-check "]
+
+
+def test_failed_repeats_the_calibration(repository):
+    [calibration] = starting("martlet", repository.run("test teeth"))
+    repository.run("test teeth", 1, FAILING=calibration)
+    assert starting(("martlet", "teeth"), repository.run("test --failed")) == [calibration]
+
+
+def test_ci_warns_of_a_base_that_it_cannot_find(repository):
+    repository.run("test --ci --list", CI_BASE="orign/main")
+    assert "CI_BASE=orign/main is ignored" in repository.output
 
 
 def test_resume_omits_what_passed_on_the_same_sources(repository):
@@ -122,6 +154,6 @@ def test_dev_test_rebuilds_before_system_tests(repository):
     assert calls == ["martlet", "martlet-testkit", str(repository.root / "Tests/System/test_locks.py")]
 
 
-@pytest.mark.parametrize("command", ["dev-test Missing", "dev-test test_missing.py", "test missing", "test --ci --slice 0/4", "test --slice 1/4"])
+@pytest.mark.parametrize("command", ["dev-test Missing", "dev-test test_missing.py", "test missing", "test --ci --slice 0/4", "test --slice 1/4", "test --failed"])
 def test_bad_arguments_are_refused(repository, command):
     assert repository.run(command, 2) == []

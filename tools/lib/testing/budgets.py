@@ -8,6 +8,8 @@ TABLE = pathlib.Path(__file__).with_name("costs.txt")
 CALIBRATION = "calibration"
 # A budget only has to catch growth. CPU time varies with contention and cold caches, and that must never fail a run.
 FACTOR, ALLOWANCE_SECONDS = 2, 40
+# The most that a job may spend beyond its budget on rebuilding an outdated input, such as the seeds of planted bugs.
+REPAIR_SECONDS = 900
 # Fewer jobs say more about themselves than about the machine.
 MEDIAN_MINIMUM_JOBS = 10
 

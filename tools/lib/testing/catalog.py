@@ -26,6 +26,18 @@ SEED_FAMILIES = [
     (8000001, 8000006),  # a stream captures keys of several shards
     (9000001, 9000004),  # searches are compared with scans
 ]
+# CI runs the family that starts with the seed when something at or below one of the paths has changed.
+FAMILY_PATHS = {
+    1: ["Sources/CatchUp", "Sources/Consensus", "Sources/Journal", "Sources/Replication"],
+    1000001: ["Sources/PubSub"],
+    2000001: ["Sources/Keyspace/Eviction", "Sources/Replication/Memory"],
+    3000001: ["Sources/ControlPlane", "Sources/Topology"],
+    5000001: ["Sources/Forwarding"],
+    6000001: ["Sources/CLua", "Sources/Lua"],
+    7000001: ["Sources/Node/Spread", "Sources/ShardState/Spread"],
+    8000001: ["Sources/Node/Capture", "Sources/ShardState/Capture"],
+    9000001: ["Sources/Search"],
+}
 # Seeds that failed once, one a line.
 CORPUS = "Tests/SimulationTests/Corpus/seeds.txt"
 CALIBRATION_SEEDS = "295..304"
@@ -44,10 +56,15 @@ SYSTEM_PATHS = {
     "Sources/Admin": "console",
     "Sources/Backup": "scheduled_backups",
     "Sources/Bench": "bench",
+    "Sources/CatchUp": "catch_up large_transfers",
     "Sources/CLua": "arm64",
+    "Sources/Consensus": "faults no_elections",
+    "Sources/ControlPlane": "growth replacement",
     "Sources/CPrimitives": "arm64",
     "Sources/Journal": "disks faults",
+    "Sources/Replication": "eviction faults splits",
     "Sources/Search": "search_libraries",
+    "Sources/Topology": "growth splits",
     "Sources/Workloads": "workload",
     "Tests/Arm64": "arm64",
     "Tests/RedisSuite": "redis_access redis_suite redis_suite_runner valkey_suite",
@@ -208,7 +225,7 @@ class Catalog:
             if first != DEFAULT_SEEDS[0]:
                 yield dataclasses.replace(batch(first, first), is_gate=True)
             if first != last:
-                yield batch(first, last)
+                yield dataclasses.replace(batch(first, last), paths=FAMILY_PATHS.get(first, ()))
         lines = (ROOT / CORPUS).read_text().splitlines()
         for seed in sorted({int(text) for line in lines if (text := line.partition("#")[0].strip())}):
             if not any(first <= seed <= last for first, last in SEED_FAMILIES):

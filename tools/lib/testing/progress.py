@@ -23,9 +23,9 @@ def fingerprint(root: pathlib.Path) -> str:
 
 @dataclasses.dataclass
 class Progress:
-    # The command line that a lone --resume continues.
+    # The command line that --resume continues.
     arguments: list[str] = dataclasses.field(default_factory=list)
-    # The checks of the last run that failed or did not start.
+    # The jobs of the last run that failed or did not start.
     unfinished: list[str] = dataclasses.field(default_factory=list)
     # The state of the sources that `passed` is valid for.
     state: str = ""
@@ -38,6 +38,12 @@ class Progress:
             return cls(**json.loads(path.read_text()))
         except (FileNotFoundError, ValueError, TypeError):
             return cls()
+
+    def begin(self, names: list[str]) -> None:
+        """Marks the jobs as unfinished until they pass."""
+        self.unfinished = list(dict.fromkeys(self.unfinished + names))
+        for name in names:
+            self.passed.pop(name, None)
 
     def save(self, path: pathlib.Path) -> None:
         temporary = path.with_suffix(".new")

@@ -13,7 +13,7 @@ class Result:
     passed: int = 0
     failures: list[str] = dataclasses.field(default_factory=list)
     skips: list[str] = dataclasses.field(default_factory=list)
-    # CPU time that the job spent on rebuilding an outdated input. Its budget doesn't cover that.
+    # CPU time that the job spent on rebuilding an outdated input. It has a separate allowance.
     repair_seconds: float = 0
 
     def __str__(self) -> str:

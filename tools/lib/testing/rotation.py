@@ -34,12 +34,16 @@ def commit_count(root: pathlib.Path) -> int:
     return int(git(root, "rev-list", "--count", "HEAD") or 0)
 
 
-def changed_paths(root: pathlib.Path, named_base: str) -> list[str]:
-    """The files that differ from the base, committed or not. Without any base, as in a shallow clone, all files do."""
-    base = named_base and git(root, "merge-base", named_base, "HEAD")
-    if not base:
-        start = int(git(root, "log", "-1", "--format=%ct") or 0) - CHANGE_SECONDS
-        base = git(root, "rev-list", "-1", "--first-parent", f"--min-age={start}", "HEAD")
+def base_commit(root: pathlib.Path, named_base: str) -> str:
+    """The commit that the change is based on; empty without one, as in a shallow clone."""
+    if base := named_base and git(root, "merge-base", named_base, "HEAD"):
+        return base
+    start = int(git(root, "log", "-1", "--format=%ct") or 0) - CHANGE_SECONDS
+    return git(root, "rev-list", "-1", "--first-parent", f"--min-age={start}", "HEAD")
+
+
+def changed_paths(root: pathlib.Path, base: str) -> list[str]:
+    """The files that differ from the base, committed or not. Without a base, all files do."""
     tracked = git(root, "diff", "--name-only", "--no-renames", base, "--") if base else git(root, "ls-files")
     return [*tracked.splitlines(), *git(root, "ls-files", "--others", "--exclude-standard").splitlines()]
 
@@ -66,7 +70,7 @@ def total_cost(catalog: Catalog, checks: Sequence[Check], costs: Mapping[str, fl
 
 def plan(catalog: Catalog, costs: Mapping[str, float], one_slice: Sequence[Check], changed: Collection[str], seed: int,
          limit: float = LIMIT_CPU_SECONDS, ceiling: float = CEILING_CPU_SECONDS) -> Plan:
-    """Adds the changed checks and the slice's costliest check to the fixed ones, then the rest of the slice up to the limit.
+    """Adds the slice's costliest check and the changed checks to the fixed ones, then the rest of the slice up to the limit.
 
     Changes thus displace parts of the slice, but no part every time: its costliest check would rarely fit behind them,
     and `seed` shuffles the others."""
@@ -80,7 +84,7 @@ def plan(catalog: Catalog, costs: Mapping[str, float], one_slice: Sequence[Check
     rest = by_cost[:-1]
     random.Random(seed).shuffle(rest)
     result = Plan(fixed(catalog), [])
-    required = [*sorted(filter(has_changed, catalog.checks), key=cost), *by_cost[-1:]]
+    required = [*by_cost[-1:], *sorted(filter(has_changed, catalog.checks), key=cost)]
     for check in dict.fromkeys([*required, *rest]):
         if check not in result.checks:
             fits = total_cost(catalog, [*result.checks, check], costs) <= (ceiling if check in required else limit)
