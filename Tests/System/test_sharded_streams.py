@@ -389,3 +389,26 @@ def test_partitions_survive_splits_and_restarts() -> None:
         assert {db: client_of(nodes, 3, db).xrange("events") for db in entries} == entries
         client_of(nodes).flushall()
         wait_until(lambda: not any(stored_keys(nodes)), 30, "no partition is left")
+
+
+def test_creation_that_failed_at_full_memory_can_be_repeated_on_an_idle_shard() -> None:
+    create = ("STREAM.SET", "events", "PARTITIONS", 16, "BY", "user", "GROUP", "workers")
+    with harness.cluster(1, ("cluster.shards=3",)) as nodes:
+        client = client_of(nodes)
+
+        def refusal(*words: object) -> str:
+            try:
+                client.execute_command(*words)
+            except redis.ResponseError as error:
+                return str(error)
+            return ""
+
+        client.config_set("maxmemory", 1)
+        nodes.wait_reported()
+        wait_until(lambda: "maxmemory" in refusal("SET", "key", "value"), 60, "memory is full")
+        assert refusal(*create).startswith("UNCERTAIN")
+        client.config_set("maxmemory", 0)
+        nodes.wait_reported()
+        # No write follows, so the time of the shard's last entry stays that of the failed attempt.
+        assert refusal(*create) == ""
+        assert client.xadd("events", {"user": 1}) and client.xlen("events") == 1

@@ -97,8 +97,8 @@ enum PartitionRequests {
                 "ERR the key exists: PARTITIONS must be set before anything else of a stream")
         }
         guard known.isReady else {
-            // A token is a time in microseconds.
-            let age = context.now - Int64(known.incarnation / 1000)
+            // A token is a time in microseconds. For a peek on an idle shard, `now` doesn't advance.
+            let age = context.present - Int64(known.incarnation / 1000)
             guard age < attemptMilliseconds else { return false }
             reply.array(1)
             reply.bulk(known.bytes)
@@ -124,10 +124,10 @@ enum PartitionRequests {
     private static let awaitReady: ReadBody = {
         keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
-        if let known = known(request, at: place, in: keyspace),
-            !known.isReady || request.count > 5
-        {
-            let time = request.count > 4 ? try request[4].integerArgument() : 0
+        // After its timeout, the request is repeated without `BLOCK`, and must not wait again.
+        let (hasBlock, awaitsDeletion) = (request.count > 4, request.count.isMultiple(of: 2))
+        if let known = known(request, at: place, in: keyspace), !known.isReady || awaitsDeletion {
+            let time = hasBlock ? try request[4].integerArgument() : nil
             return context.waitOrGiveUp(time, &reply)
         }
         reply.integer(1)
