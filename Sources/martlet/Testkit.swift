@@ -31,13 +31,17 @@ enum Testkit {
         let own = try NodeProcess.thisProgram()
         let name = TestkitInterface.programName
         let path = (own.split(separator: "/").dropLast().map { "/\($0)" } + ["/\(name)"]).joined()
-        unsafe setenv(TestkitInterface.callerVariable, Program.versionAndCommit, 1)
-        let words = unsafe ([path] + arguments).map { unsafe strdup($0) }
-        unsafe execv(path, words + [nil])
-        let code = errno
+        var reason = "it is martlet itself"
+        // The variable is set if this process was started as the second program.
+        if unsafe getenv(TestkitInterface.callerVariable) == nil {
+            unsafe setenv(TestkitInterface.callerVariable, Program.versionAndCommit, 1)
+            let words = unsafe ([path] + arguments).map { unsafe strdup($0) }
+            unsafe execv(path, words + [nil])
+            reason = unsafe String(cString: strerror(errno))
+        }
         throw CommandFailure(
             .unavailable,
-            "this command needs \(path): \(unsafe String(cString: strerror(code))). Build it with "
+            "this command needs \(path): \(reason). Build it with "
                 + "'tools/build \(name)', or install a package, whose martlet includes it.")
     }
 }

@@ -44,6 +44,13 @@ def test_a_missing_second_program_is_named(tmp_path):
     assert "simulate" in run(program, "--help").stdout
 
 
+def test_a_second_program_that_is_martlet_itself_is_refused(tmp_path):
+    program = shutil.copy(MARTLET, tmp_path)
+    (tmp_path / "martlet-testkit").symlink_to(program)
+    done = run(program, "simulate", "--list-bugs")
+    assert done.returncode == 69 and "martlet-testkit: it is martlet itself" in done.stderr
+
+
 def test_a_second_program_of_another_commit_warns():
     done = run(TESTKIT, "simulate", "--list-bugs", env=dict(os.environ, TESTKIT_CALLER_VERSION="0.1.0 (commit 1)"))
     assert done.returncode == 0 and "but martlet is 0.1.0 (commit 1)" in done.stderr

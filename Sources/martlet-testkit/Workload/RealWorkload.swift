@@ -177,7 +177,7 @@ final class RealWorkload: WorkloadHost {
         violate(
             WorkloadViolation(
                 text: "some keys could not be read for \(patience / .seconds(1)) seconds "
-                    + "after the last fault"))
+                    + "after the last fault; the final reads need a leader and free memory"))
         return false
     }
 

@@ -15,7 +15,7 @@ struct WorkloadCommand: ParsableCommand {
             Sixteen clients work on a few keys at a time until a line 'settle' comes on standard input, or its \
             end (Ctrl-D). Inject faults meanwhile: kill nodes or partition the network. Once the cluster has \
             healed, enter 'settle'. Then everything is read once more, and the history is checked. The verdict \
-            is a JSON object on standard output. The exit status is 0 if no answer was wrong, else 1.
+            is a JSON object on standard output. The exit status is 1 after a wrong answer or failed final reads.
 
             The history is kept in files, which take some 600 MB an hour: beside --out, or else in /var/tmp.
 

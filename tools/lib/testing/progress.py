@@ -46,6 +46,7 @@ class Progress:
             self.passed.pop(name, None)
 
     def save(self, path: pathlib.Path) -> None:
+        path.parent.mkdir(exist_ok=True)
         temporary = path.with_suffix(".new")
         temporary.write_text(json.dumps(dataclasses.asdict(self)))
         temporary.replace(path)

@@ -10,7 +10,7 @@ from .scheduler import Mode
 
 SLICE_COUNT = 7
 # For a whole run with its builds, by the table of costs.
-LIMIT_CPU_SECONDS = 4050
+LIMIT_CPU_SECONDS = 3800
 # Changed checks may exceed that limit up to this one. Beyond it, a machine of half the speed would need over 80 minutes.
 CEILING_CPU_SECONDS = 4800
 # Without a named base, the change consists of the commits of this period before HEAD's.
