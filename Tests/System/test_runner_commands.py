@@ -103,6 +103,12 @@ def test_failed_repeats_the_calibration(repository):
     assert starting(("martlet", "teeth"), repository.run("test --failed")) == [calibration]
 
 
+def test_first_run_needs_no_build_directory(repository):
+    shutil.rmtree(repository.root / ".build")
+    done = subprocess.run(["tools/test", "lint"], cwd=repository.root, capture_output=True, text=True, timeout=300)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_ci_warns_of_a_base_that_it_cannot_find(repository):
     repository.run("test --ci --list", CI_BASE="orign/main")
     assert "CI_BASE=orign/main is ignored" in repository.output
