@@ -144,9 +144,9 @@ def test_says_what_is_used_together(outsider):
     # It continues on a worker thread between its two calls.
     long_script = "redis.call('DEL', 'early:1') for i = 1, 3e6 do end redis.call('DEL', 'late:1')"
     with connect(outsider) as client, connect(outsider) as waiter:
-        waiter.send_raw(harness.request(("DEL", "emails")) + harness.request(("BRPOP", "emails", 0)))
-        waiter.reply()
-        run_all(client, [("DEL", "emails")])
+        waiter.send_raw(harness.request(("BRPOP", "emails", 0)))
+        # An observation misses a request that was sent before it and is not applied yet.
+        harness.wait_until(lambda: "emails" in observe(outsider)[1], 60, "the client is blocked")
         report, rows = observe(outsider, lambda: run_all(client, [
             ("MGET", "page:1", "post:1"), ("SUNION", "tags:1", "likes:1"), ("SORT", "ids:1", "BY", "weight:*"),
             ("WATCH", "stock:1"), ("MULTI",), ("DEL", "order:1"), ("EXEC",),
