@@ -112,5 +112,5 @@ package enum ApplyLevel {
     /// Search indexes: the `FT.*` commands, and their definitions in snapshots.
     package static let search: UInt16 = 15
     /// The highest that this build knows.
-    package static let newest: UInt16 = 15
+    package static let newest: UInt16 = 16
 }
