@@ -125,4 +125,7 @@ package struct FollowerProgress: Equatable, Sendable {
     package var hindrance: Hindrance
     /// Whether it needs long to apply what another replica has applied.
     package var hasApplyBacklog = false
+    /// Whether it has acknowledged an entry of the leader's term. Until then it may hold committed entries that the voters have lost in
+    /// a power failure. That ends in its quarantine, so it must not get a vote.
+    package var hasCurrentTerm: Bool
 }

@@ -224,7 +224,8 @@ package struct RaftGroup: Sendable {
                 isLearner: !configuration.hasVote(follower.member.replica), state: follower.state,
                 lastHeard: isAsleep ? .distantFuture : follower.lastHeard,
                 hindrance: follower.hindrance,
-                hasApplyBacklog: follower.applyBacklog.isLong)
+                hasApplyBacklog: follower.applyBacklog.isLong,
+                hasCurrentTerm: follower.match >= readFloor)
         }
     }
 

@@ -180,7 +180,9 @@ extension HomeCore {
     }
 
     private func isClose(_ member: Member, _ status: GroupStatus) -> Bool {
-        status.followers.contains { $0.member == member && isClose($0, to: status) }
+        status.followers.contains {
+            $0.member == member && $0.hasCurrentTerm && isClose($0, to: status)
+        }
     }
 
     /// Why a node can't leave: the directory would keep too few votes.

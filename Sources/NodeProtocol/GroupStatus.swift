@@ -71,11 +71,14 @@ package struct FollowerStatus: Equatable, Sendable {
     package var hindrance: Hindrance
     /// Whether it needs long to apply what another replica has applied; not told to other nodes.
     package var hasApplyBacklog: Bool
+    /// Whether it has acknowledged an entry of the leader's term, without which it gets no vote; not told to other nodes.
+    package var hasCurrentTerm: Bool
 
     package init(
         member: Member, matchIndex: LogIndex, lastHeardMilliseconds: Int,
-        hindrance: Hindrance = .none, hasApplyBacklog: Bool = false
+        hindrance: Hindrance = .none, hasApplyBacklog: Bool = false, hasCurrentTerm: Bool = true
     ) {
+        self.hasCurrentTerm = hasCurrentTerm
         self.hasApplyBacklog = hasApplyBacklog
         self.member = member
         self.matchIndex = matchIndex

@@ -90,7 +90,8 @@ extension Replicas {
         }
         let ready = coming.first { member in
             raft.progress.contains {
-                $0.isLearner && $0.member == member && isClose($0, to: raft, now: now)
+                $0.isLearner && $0.member == member && $0.hasCurrentTerm
+                    && isClose($0, to: raft, now: now)
             }
         }
         guard let ready else { return Configuration(voters: voters, learners: coming) }

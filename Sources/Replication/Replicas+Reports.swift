@@ -75,7 +75,8 @@ extension Replicas {
                     FollowerStatus(
                         member: $0.member, matchIndex: $0.match,
                         lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
-                        hindrance: $0.hindrance, hasApplyBacklog: $0.hasApplyBacklog)
+                        hindrance: $0.hindrance, hasApplyBacklog: $0.hasApplyBacklog,
+                        hasCurrentTerm: $0.hasCurrentTerm)
                 } : [])
         status.byteCount = state.memoryByteCount
         if shards[index].isLeader, !isSplitting(index), let machine = shards[index].machine {

@@ -47,6 +47,21 @@ import Testing
         expect(Self.voters(world).count == 3 && Self.voters(world).contains(new))
     }
 
+    @Test("a node gets no vote before it has acknowledged an entry of the leader's term")
+    func earlierTerm() throws {
+        let world = try Self.founded(by: 3, extraCount: 1, seed: 1)
+        let leaving = try Self.founders(world, 3)[0]
+        let (old, new) = (try require(world.node(leaving)), try require(world.node(3)))
+        world.adjust(3) { $0.hasCurrentTerm = false }
+        world.run(milliseconds: 2000)
+        expectNil(world.request(.forget(old), of: 3))
+        world.run(milliseconds: 5000)
+        expect(!Self.voters(world).contains(new))
+        world.adjust(3) { $0.hasCurrentTerm = true }
+        world.run(milliseconds: 10_000)
+        expect(Self.voters(world).contains(new))
+    }
+
     @Test("one of three stays when nobody could take its vote, and the operator is told")
     func refusal() throws {
         let world = try Self.founded(by: 3, seed: 1)

@@ -49,6 +49,8 @@ final class HomeWorld {
         var appliedCount = 0
         /// Whether leaders say that it has acknowledged what they sent.
         var acknowledges = true
+        /// Whether that includes an entry of their own term.
+        var hasCurrentTerm = true
         /// How many entries of each shard's log the loops have yet to apply.
         var unappliedCount: UInt64 = 0
         /// Whether leaders find its replicas to have a long backlog.
@@ -448,7 +450,8 @@ final class HomeWorld {
                     matchIndex: machine.map { machines[$0].acknowledges } == false ? .zero : last,
                     lastHeardMilliseconds: machine == nil ? 60_000 : 30,
                     hindrance: machine.map { machines[$0].hindrance } ?? .none,
-                    hasApplyBacklog: machine.map { machines[$0].hasApplyBacklog } ?? false)
+                    hasApplyBacklog: machine.map { machines[$0].hasApplyBacklog } ?? false,
+                    hasCurrentTerm: machine.map { machines[$0].hasCurrentTerm } ?? false)
             }
             reports.append(
                 GroupStatus(

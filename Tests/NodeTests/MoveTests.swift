@@ -55,6 +55,30 @@ import Topology
             .moveReplica(GroupID(1), leaving: leaving.replica, to: ClusterRig.nodeID(last)))
     }
 
+    /// Behind the entries of earlier terms it may hold some that the voters have lost in a power failure.
+    @Test("a new replica has no vote before it has acknowledged an entry of the leader's term")
+    func learnerOfEarlierTerm() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1)
+        let (new, earlier) = (ClusterRig.nodeID(3), try require(rig.inspect(0)?.commitIndex))
+        rig.lead(1)
+        rig.alters = { _, message in
+            guard message.group == GroupID(1), message.from.node == new,
+                case .appendAccepted(let match, let session) = message.body
+            else { return }
+            message.body = .appendAccepted(match: min(match, earlier), session: session)
+        }
+        try Self.move(from: 2, in: rig, to: 3)
+        rig.advance(milliseconds: 3000)
+        let learner = try require(
+            rig.status(1, group: 1)?.followers.first { $0.member.node == new })
+        expect(learner.matchIndex == earlier && !learner.hasCurrentTerm)
+        expect(rig.inspect(1)?.configuration.learners.map(\.node), equals: [new])
+        rig.alters = { _, _ in }
+        rig.advance(milliseconds: 3000)
+        let voters = try require(rig.inspect(1)?.configuration.voters)
+        expect(voters.map(\.node).contains(new))
+    }
+
     @Test(
         "a leader hands over before it leaves, so that it learns what becomes of the writes that it has taken",
         arguments: [2, 4])

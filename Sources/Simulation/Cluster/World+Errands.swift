@@ -39,8 +39,8 @@ extension World {
         let members = random.shuffle(directory.nodes.values.map(\.directoryMember))
         guard members.count >= 3 else { return }
         let count = random.number(in: members.count / 2 + 1...members.count)
-        // Learners with entries that the voters have lost in a power cut are about to be quarantined. Nodes add one voter at a
-        // time, which survives that.
+        // Learners with entries that the voters have lost in a power cut are about to be quarantined. Nodes give them no
+        // vote, since they never acknowledge an entry of the leader's term.
         let commitIndexes = nodes.indices.map { directoryReplica(on: $0)?.commitIndex ?? .zero }
         if plan.durability == .periodic, commitIndexes.max() != commitIndexes[leader.node] {
             return
