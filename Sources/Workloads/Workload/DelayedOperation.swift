@@ -24,7 +24,7 @@ package enum DelayedOperation: Codable, Equatable, Sendable {
         }
     }
 
-    /// How often an entry may come again, in milliseconds.
+    /// How often an entry may come again, in milliseconds, shortest first.
     static let periods = [800, 1_300]
     /// How long after each multiple of its period an entry comes.
     static func offset(ofPeriod period: Int) -> Int { period / 4 }

@@ -25,6 +25,9 @@ package struct SpreadRequest: Sendable {
     private static let homePrefix = "h"
     private static let homeKey = [UInt8].ascii("{\(homePrefix)}")
 
+    /// A script can return 66 stream entries within 8,000 units of work. The rest is a margin for the time that a request may wait.
+    private static let scriptEntryLimit = 45
+
     private static let oneCall = "return redis.pcall(unpack(ARGV))"
     /// Each call's words follow their count.
     private static let severalCalls =
@@ -67,7 +70,29 @@ package struct SpreadRequest: Sendable {
         }
     }
 
-    init(_ operation: Operation, names: [[UInt8]], _ generator: inout SeededGenerator) {
+    /// Whether a script can do the operation within the lowest of ``ScriptDrawer/workLimits``.
+    ///
+    /// A partition's operations are too few to exceed it. Only recurring entries go on arriving, for as long as the run lasts.
+    static func fitsScript(_ operation: Operation, after history: [HistoryEntry], now: UInt64)
+        -> Bool
+    {
+        guard case .delayed(.range) = operation else { return true }
+        var (entryCount, recursSince) = (0, now)
+        for entry in history where !entry.isRefused {
+            switch entry.operation {
+            case .delayed(.add): entryCount += 1
+            case .delayed(.every): recursSince = min(recursSince, entry.invoked)
+            default: break
+            }
+        }
+        let period = UInt64.milliseconds(DelayedOperation.periods[0])
+        return entryCount + Int((now - recursSince) / period) <= scriptEntryLimit
+    }
+
+    init(
+        _ operation: Operation, names: [[UInt8]], fitsScript: Bool,
+        _ generator: inout SeededGenerator
+    ) {
         (preparation, arguments) = (
             operation.preparation(names: names), operation.arguments(names: names)
         )
@@ -98,7 +123,7 @@ package struct SpreadRequest: Sendable {
         default:
             let isScattered = Self.isScattered(operation) && Self.spanSlots(declared)
             isWrapped = draw == 0
-            guard !isWrapped, draw < 3 || isScattered else { break }
+            guard !isWrapped, fitsScript, draw < 3 || isScattered else { break }
             declared = declare(declared, &generator)
             arguments = Self.script(Self.oneCall, keys: declared, arguments)
         }

@@ -396,7 +396,10 @@ package struct Workload: Sendable {
             select(partitions[partition].database, client, &bytes)
             let names = partitions[partition].names
             if hasSpreadKeys {
-                attempt.request = SpreadRequest(operation, names: names, &generator)
+                let fitsScript = SpreadRequest.fitsScript(
+                    operation, after: partitions[partition].history, now: now)
+                attempt.request = SpreadRequest(
+                    operation, names: names, fitsScript: fitsScript, &generator)
             }
             prepare(operation, of: &attempt, client, &bytes)
             bytes.append(request: attempt.request?.arguments ?? operation.arguments(names: names))
