@@ -28,6 +28,10 @@ package struct Feeds {
         fileprivate var askedNumber: UInt64 = 0
         /// The last change that precedes the next message. Unlike ``syncedNumber``, it outlasts a gap, and a child inherits it.
         var position: UInt64 = 0
+        /// The last change that concerns this shard. It waits while it is above ``position``.
+        var awaitedNumber: UInt64 = 0
+        /// The last change that was announced to all replicas.
+        fileprivate var announcedNumber: UInt64 = 0
         /// See ``FeedRecord/Kind/confirmable``.
         var confirmableNumber = UInt64.max
         fileprivate var needsSync = false
@@ -118,7 +122,11 @@ package struct Feeds {
     /// - Returns: The number that their ``Feed/syncedNumber`` will reach.
     mutating func sync(_ groups: [GroupID]) -> UInt64 {
         lastNumber += 1
-        for group in groups { self[group].needsSync = true }
+        let number = lastNumber
+        for group in groups {
+            self[group].needsSync = true
+            self[group].awaitedNumber = number
+        }
         hasUnsent = true
         return lastNumber
     }
@@ -141,6 +149,11 @@ package struct Feeds {
         self[group].needsSync = true
         self[group].beatAt = now
         if self[group].nextTerm == nil { self[group].heardAt = now }
+        // A leader that is not ready refuses the feed, and it may have been unreachable for the announcement.
+        let announced = self[group].announcedNumber
+        if announced > self[group].position {
+            lastChunks.append((target, FeedChunk(presenceIn: group, waitingChange: announced)))
+        }
         // A client that is unsubscribing still gets the messages that it has missed.
         for (kind, name, count) in topics {
             tell(group, .want, detail: kind.rawValue, number: UInt64(max(1, count)), name: name)
@@ -189,11 +202,25 @@ package struct Feeds {
         tell(group, .sync, number: self[group].askedNumber)
     }
 
-    /// Reminds the shard's other replicas of a feed that can resume, so that the next leader waits for it.
-    mutating func announce(_ group: GroupID, now: Instant, _ services: borrowing LoopServices) {
-        guard self[group].delivered != nil,
-            now.milliseconds(since: self[group].announcedAt) >= FeedTimes.beat
-        else { return }
+    /// Reminds the shard's other replicas of a feed that can resume, so that the next leader waits for it. `isCounted` says that the
+    /// shard counts some of this loop's subscribers.
+    ///
+    /// A leader without leases applies a waiting change only to messages that follow its announcement, which is therefore not delayed.
+    mutating func announce(
+        _ group: GroupID, isCounted: Bool, now: Instant, _ services: borrowing LoopServices
+    ) {
+        let isWaiting =
+            self[group].awaitedNumber > self[group].position
+            && services.cluster.directory.level >= ApplyLevel.announcedChanges
+        let number = isWaiting ? self[group].awaitedNumber : 0
+        let isUrgent = isWaiting && services.settings.expectsLeadersWithoutLeases
+        let isDue = now.milliseconds(since: self[group].announcedAt) >= FeedTimes.beat
+        if isUrgent {
+            guard isDue || number > self[group].announcedNumber else { return }
+            self[group].announcedNumber = number
+        } else {
+            guard isDue, isCounted, self[group].delivered != nil else { return }
+        }
         self[group].announcedAt = now
         let loop = services.cluster.loop(of: group)
         for member in services.cluster.directory.shards[group]?.replicas ?? [] {
@@ -203,8 +230,8 @@ package struct Feeds {
             } else if services.outbox.bulkLinks[member.node] == nil {
                 continue
             }
-            guard target != self[group].target else { continue }
-            lastChunks.append((target, FeedChunk(presenceIn: group)))
+            guard isUrgent || target != self[group].target else { continue }
+            lastChunks.append((target, FeedChunk(presenceIn: group, waitingChange: number)))
             hasUnsent = true
         }
     }

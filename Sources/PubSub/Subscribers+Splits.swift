@@ -31,6 +31,7 @@ extension Subscribers {
             invalidateAll(of: parent, using: &services)
             feeds.need(range.shard, now: now)
             feeds[range.shard].heldSince = now
+            feeds[range.shard].awaitedNumber = feeds[parent].awaitedNumber
             changes.extend(from: parent, to: range.shard)
             for group in [parent, range.shard] {
                 feeds[group].topicCount = topics(of: group, services.cluster).count {

@@ -99,7 +99,9 @@ extension Replicas {
         local.audience.receive(
             chunk, from: address, isLeader: shards[shard].isLeader,
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
-                && shards[shard].raft.hasLease(now: now), now: now.boot,
+                && shards[shard].raft.hasLease(now: now),
+            mayClockStop: shards[shard].raft.settings.leaseMilliseconds == 0
+                && shards[shard].level >= ApplyLevel.announcedChanges, now: now.boot,
             rulesVersion: machine?.spreadRules.version ?? .max, machine: machine
         ) { key in
             // The entries of a sharded stream are in other shards.

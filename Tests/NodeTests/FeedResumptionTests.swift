@@ -13,12 +13,15 @@ import Topology
 @Suite("Subscribers through failovers") struct FeedResumptionTests {
     private let rig: ClusterRig
 
-    init() throws {
+    init() throws { try self.init(hasLeases: true, applyLevel: ApplyLevel.newest) }
+
+    private init(hasLeases: Bool, applyLevel: UInt16) throws {
         rig = try ClusterRig(count: 4, spareCount: 1) { _, settings in
+            if !hasLeases { settings.raft.leaseMilliseconds = 0 }
             settings.unknownMilliseconds = 5000
             settings.limits.entryCacheByteCount = 4096
         }
-        rig.link()
+        rig.link(applyLevel: applyLevel)
         advance(300)
     }
 
@@ -149,6 +152,38 @@ import Topology
             rig.take(leaving),
             equals: messages("before")
                 + "*3\r\n$11\r\nunsubscribe\r\n$1\r\nc\r\n:0\r\n")
+    }
+
+    /// Subscribes on node 3 between two messages, while that node takes node 0 for the leader.
+    private func subscribeDuringFailover(reachesSuccessor: Bool) -> (String, isClosed: Bool) {
+        rig.deliversBulk = { from, to in
+            from != 3 && to != 3 || reachesSuccessor && from != 0 && to != 0
+        }
+        rig.lead(1)
+        publish("before")
+        rig.advance(milliseconds: 100)
+        let subscriber = rig.connect(3, .plain)
+        let early = rig.run([["SUBSCRIBE", "c"]], on: subscriber)
+        rig.advance(milliseconds: 400)
+        publish("after")
+        rig.advance(milliseconds: 100)
+        rig.deliversBulk = { _, _ in true }
+        advance(1000)
+        return (early + rig.take(subscriber), rig.isClosed(subscriber))
+    }
+
+    @Test(
+        "without leases, a waiting subscription takes effect at its announcement, or its client is disconnected",
+        arguments: [true, false], [ApplyLevel.announcedChanges, ApplyLevel.announcedChanges - 1])
+    func waitingWithoutLeases(isAnnounced: Bool, level: UInt16) throws {
+        let test = try Self(hasLeases: false, applyLevel: level)
+        let (output, isClosed) = test.subscribeDuringFailover(reachesSuccessor: isAnnounced)
+        if isAnnounced || level < ApplyLevel.announcedChanges {
+            expect(output, equals: "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n" + messages("after"))
+            expect(!isClosed)
+        } else {
+            expect(isClosed && !output.contains("message"))
+        }
     }
 
     @Test("a deposed leader confirms no subscription, which would bring earlier messages")

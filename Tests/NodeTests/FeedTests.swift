@@ -162,4 +162,57 @@ import Testing
         }
         expect(answeredCount, above: 50)
     }
+
+    /// The leader applies message 1 and is paused with its clock. A client subscribes 2 s before the pause ends, and message 2 follows.
+    @Test(
+        "a leader whose clock has stopped replays no message that precedes a waiting subscription",
+        arguments: [true, false])
+    func stoppedClock(isAnnounced: Bool) throws {
+        let (group, term, channel) = (GroupID(1), Term(1), Array("c".utf8))
+        let origin = ForwardOrigin.Key(node: NodeID(2), loop: 0)
+        var audience = Audience()
+        audience.open(term, now: .zero)
+        audience.makeResumable()
+        func publish(_ number: UInt8, at milliseconds: Int) {
+            let (text, now) = ([number], Instant.zero.advanced(milliseconds: milliseconds))
+            var work = 0
+            audience.backlog.beginEntry(LogIndex(UInt64(number)), term: term, now: now)
+            _ = audience.send(
+                .message, detail: TopicKind.channel.rawValue, channel: channel.span,
+                text: text.span, work: &work)
+            audience.backlog.endEntry()
+        }
+        func receive(_ chunk: FeedChunk, ofProcess incarnation: UInt64, at milliseconds: Int) {
+            audience.receive(
+                chunk, from: Audience.Address(origin: origin, incarnation: incarnation),
+                isLeader: true, hasLease: false, mayClockStop: true,
+                now: Instant.zero.advanced(milliseconds: milliseconds)
+            ) { _ in true }
+        }
+        // The numbers of the node's previous process prove nothing.
+        receive(FeedChunk(presenceIn: group, waitingChange: 9), ofProcess: 1, at: 3000)
+        publish(1, at: 4000)
+        if isAnnounced {
+            receive(FeedChunk(presenceIn: group, waitingChange: 1), ofProcess: 2, at: 5000)
+        }
+        publish(2, at: 5010)
+        var (feed, age) = (FeedEnd(group: group, attempt: 1), [UInt8]())
+        age.append(littleEndian: UInt32(2020))
+        feed.add(.want, detail: TopicKind.channel.rawValue, number: 1, name: channel)
+        feed.add(.waiting, number: 1, name: age)
+        feed.add(.start, detail: 1)
+        let opening = feed.takeChunk()
+        receive(try require(opening), ofProcess: 2, at: 5020)
+
+        let news = audience.takeNews().flatMap(\.chunk.bytes)
+        var (offset, texts, isDoubted) = (0, [UInt8](), false)
+        while let record = FeedRecord(news.span, at: offset) {
+            offset = record.end
+            if record.kind == .message { texts += news[record.text] }
+            if record.kind == .started { isDoubted = record.detail == 1 }
+        }
+        expect(texts, equals: isAnnounced ? [2] : [])
+        // The leader can't know that it was paused, so message 1 may as well be one that the client has missed.
+        expect(isDoubted)
+    }
 }
