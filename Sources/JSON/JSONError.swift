@@ -20,6 +20,9 @@ package struct JSONError: Error, Equatable, Sendable {
 
     package static let tooDeep = JSONError(
         "the document would be nested more than \(JSONLimits.depth) levels deep")
+    static let pathTooLong = JSONError("the path exceeds \(JSONLimits.pathByteCount >> 10) KiB")
+    static let pathTooDeep = JSONError(
+        "the path is nested more than \(JSONLimits.pathDepth) levels deep")
     package static let documentTooLarge = JSONError(
         "the document would exceed \(JSONLimits.byteCount >> 20) MiB")
     package static let replyTooLarge = JSONError(

@@ -54,6 +54,30 @@ import Testing
         }
     }
 
+    @Test("a path that is past a limit is refused after little work") func cheapRefusals() {
+        var runner = makeRunner()
+        runner.context.level = ApplyLevel.pathFilters
+        func repeated(_ text: String, _ count: Int) -> String {
+            String(repeating: text, count: count)
+        }
+        runner.run("JSON.SET k $ " + repeated("[", 127) + repeated("]", 127))
+        let long = repeated(" $" + repeated(".a", 10_000), 10)
+        for (line, reason) in [
+            ("JSON.GET k $" + repeated("..*", 10), "visits more"),
+            ("JSON.DEL k $" + repeated("[0,0]", 40), "visits more"),
+            ("JSON.GET k" + long + " $" + repeated(".a", 40_000), "64 KiB"),
+            ("JSON.GET k" + long + " $[?" + repeated("(", 40), "32 levels"),
+            ("JSON.MSET k $ x k $" + repeated(".a", 40_000) + " 1", "64 KiB"),
+        ] {
+            let outcome = runner.run(line)
+            expect(outcome.text.contains(reason), "\(outcome.text)")
+            expect(outcome.commonWork, atMost: 8 << 20)
+        }
+        let nested = runner.run("JSON.ARRLEN k $[?@" + repeated("..[?@", 6) + repeated("]", 7))
+        expect(nested.text, equals: "*1\r\n:1\r\n")
+        expect(nested.commonWork, atMost: 32 << 20)
+    }
+
     @Test("no write nests a document more than 128 levels deep") func depth() {
         var runner = makeRunner()
         let deep = String(repeating: "[", count: 127) + String(repeating: "]", count: 127)

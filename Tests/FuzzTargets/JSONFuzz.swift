@@ -1,4 +1,5 @@
 import JSON
+import Primitives
 
 /// Input: a path, a line feed, and a JSON text.
 enum JSONFuzz {
@@ -6,7 +7,7 @@ enum JSONFuzz {
         let bytes = input.rest()
         let pathText = Array(bytes.prefix { $0 != 0x0A })
         let text = Array(bytes.dropFirst(pathText.count + 1))
-        let path = try? JSONPath(parsing: pathText.span)
+        let path = try? JSONPath(parsing: pathText.span, level: ApplyLevel.newest)
         guard let value = try? JSONValue(parsing: text.span) else { return }
         var results = [value.text]
         if let path, !path.isRoot { results += (try? changes(of: value, at: path)) ?? [] }
@@ -36,7 +37,11 @@ enum JSONFuzz {
 
     static var seeds: [[UInt8]] {
         let text = #"{"a": [1, -2.5e3, {"b": null}], "b": {"c": "\u00e9\n", "c": true}}"#
-        return ["$..*", "a[-1].new", "$.a[2,0:2]", "$..[?(@.b == null || @ < $.a[0])]"].map {
+        let paths = [
+            "$..*", "a[-1].new", "$.a[2,0:2]", "$..[?(@.b == null || @ < $.a[0])]",
+            #"$..[?(@.c != 1 && @ =~ "(?i)^[^a-c\\d]{1,2}(x|\\b.*)$" || @ =~ $.b.c)]"#,
+        ]
+        return paths.map {
             Array("\($0)\n\(text)".utf8)
         }
     }

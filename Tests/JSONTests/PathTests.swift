@@ -7,10 +7,12 @@ import Testing
     private static let sample =
         #"{"l":[0,1,2,3],"o":[{"p":1,"s":"a"},{"p":2.0,"s":"b\"}"},{"s":null}],"x y":{"p":2}}"#
 
-    private func select(_ path: String, in text: String = sample) throws(JSONError) -> String {
+    private func select(_ path: String, in text: String = sample, level: UInt16 = ApplyLevel.newest)
+        throws(JSONError) -> String
+    {
         let (bytes, pathBytes) = (Array(text.utf8), Array(path.utf8))
         var document = JSONDocument(bytes.span, meter: WorkMeter())
-        let nodes = try document.select(JSONPath(parsing: pathBytes.span))
+        let nodes = try document.select(JSONPath(parsing: pathBytes.span, level: level))
         return String(decoding: try document.array(of: nodes), as: UTF8.self)
     }
 
@@ -21,10 +23,35 @@ import Testing
             ("$.l[1:-1]", "[1,2]"), ("$.l[::-2]", "[3,1]"), ("$.l[::0]", "[]"),
             ("$..p", "[1,2.0,2]"), ("$.o.[*].p", "[1,2.0]"), ("$.l[?(@>0 && @<=2)]", "[1,2]"),
             ("$.o[?@.p == $['x y'].p].p", "[2.0]"), ("$.o[?(@.s != null)].p", "[1,2.0]"),
-            ("$.o[?(!@.p || @.s < 'b')].s", #"["a",null]"#), ("$.o[?(@.q != 1)]", "[]"),
+            ("$.o[?(!@.p || @.s < 'b')].s", #"["a",null]"#),
         ])
     func selects(path: String, expected: String) throws {
         try expect(select(path), equals: expected)
+    }
+
+    @Test(
+        "!= holds for a missing value from feature version 16 on",
+        arguments: [
+            ("$.o[?(@.p != 1)].s", #"["b\"}",null]"#, #"["b\"}"]"#),
+            ("$.o[?(1 != @.p)].s", #"["b\"}",null]"#, #"["b\"}"]"#),
+            ("$.l[?(@.q != $.q)]", "[0,1,2,3]", "[]"),
+            ("$.o[?(@.p && @.p != 1)].p", "[2.0]", "[2.0]"),
+            ("$.l[?(@.q == 1 || @.q <= 1 || @.q > 1)]", "[]", "[]"),
+        ])
+    func missing(path: String, expected: String, former: String) throws {
+        try expect(select(path), equals: expected)
+        try expect(select(path, level: ApplyLevel.json), equals: former)
+    }
+
+    @Test(
+        "sharing the work on repeated values keeps the selection and its order",
+        arguments: [
+            "$..*..*..*..[1]", "$[0,0,1,0][0,0,0,1][0,0,0,0][0,0,0,0][0,1,0][::-1][1]",
+            "$..*..*..*..*.none", "$..*..[?@..[?@..[?@ == 3]]][1]",
+        ])
+    func repeats(path: String) throws {
+        let text = "[[[[[[[[[[[[[[1],2],3],4],5],6],7],8],9],10],11],12],13],14]"
+        try expect(select(path, in: text), equals: select(path, in: text, level: ApplyLevel.json))
     }
 
     @Test(
@@ -67,7 +94,8 @@ import Testing
                 mutate(Self.sample), mutate(paths[generator.below(paths.count)])
             )
             guard let value = try? JSONValue(parsing: text.span),
-                let path = try? JSONPath(parsing: pathText.span), !path.isRoot
+                let path = try? JSONPath(parsing: pathText.span, level: ApplyLevel.newest),
+                !path.isRoot
             else { continue }
             let bytes = value.text
             var document = JSONDocument(bytes.span, meter: WorkMeter())

@@ -99,6 +99,13 @@ def test_updates_far_into_a_large_document_are_exact_from_50_connections(nodes, 
     assert client.json().get("k") == expected and client.json().objlen("k", "$.names") == [19_500]
 
 
+@pytest.mark.parametrize(("condition", "expected"), [('@.state!="sold"', [2, 3]), ('@.name =~ "^a"', [1, 3])], ids=["missing", "regex"])
+def test_filters_select_what_they_do_in_redis(client, condition, expected):
+    client.json().set("k", "$", [{"id": 1, "name": "ann", "state": "sold"}, {"id": 2, "name": "max", "state": "new"}, {"id": 3, "name": "al"}])
+    assert client.json().get("k", f"$[?({condition})].id") == expected
+    assert client.json().delete("k", f"$[?({condition})]") == 2
+
+
 def test_resp_separates_a_name_with_an_escape_from_its_value(client):
     client.json().set("doc", "$", {'q"': None, "c": 1})
     assert client.json().resp("doc") == ["{", 'q"', None, "c", 1]

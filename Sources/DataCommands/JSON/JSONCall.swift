@@ -1,6 +1,7 @@
 import Commands
 import JSON
 import Keyspace
+import Primitives
 import RESP
 
 /// The metered part of one `JSON.*` command. It reports the work to the context, and turns a pause into a suspension.
@@ -78,10 +79,21 @@ struct JSONCall {
         at index: Int, of request: borrowing Request, _ context: inout ExecutionContext
     ) throws(CommandError) -> JSONPath {
         guard index < request.count else { return .legacyRoot }
-        let text = request[index]
+        let (text, level) = (request[index], context.level)
         return try run(&context) { meter throws(JSONError) in
             try meter.charge(min(text.count, JSONLimits.pathByteCount) * JSONPath.workPerByte)
-            return try JSONPath(parsing: text)
+            return try JSONPath(parsing: text, level: level)
+        }
+    }
+
+    /// Refuses a path that is past a limit before any of the command's other paths is parsed.
+    func precheck(
+        pathsAt indices: some Sequence<Int>, of request: borrowing Request,
+        _ context: borrowing ExecutionContext
+    ) throws(CommandError) {
+        guard context.level >= ApplyLevel.pathFilters else { return }
+        for index in indices {
+            do { try JSONPath.precheck(request[index]) } catch { throw CommandError(error) }
         }
     }
 

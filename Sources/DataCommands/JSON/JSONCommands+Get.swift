@@ -29,6 +29,7 @@ extension JSONCommands {
     ) throws(CommandError) {
         var call = try JSONCall(request, &context)
         let (layout, indices) = try getOptions(request)
+        if indices.count > 1 { try call.precheck(pathsAt: indices, of: request, context) }
         var paths: [(index: Int, path: JSONPath)] = []
         for index in indices {
             paths.append((index, try call.path(at: index, of: request, &context)))

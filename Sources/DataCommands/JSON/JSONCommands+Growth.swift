@@ -47,7 +47,8 @@ extension JSONCommands {
         do throws(JSONError) {
             try document.meter.charge(request[keyIndex + 1].count * JSONPath.workPerByte)
             try document.meter.admit(byteCount: document.text.count)
-            let targets = try document.targets(of: JSONPath(parsing: request[keyIndex + 1]))
+            let targets = try document.targets(
+                of: JSONPath(parsing: request[keyIndex + 1], level: context.level))
             let matchCount = targets.existing.count + targets.parents.count
             return min(max(0, matchCount - 1) * byteCountPerMatch, JSONLimits.byteCount)
         } catch {

@@ -94,6 +94,7 @@ extension JSONCommands {
     static let mset: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         guard request.count % 3 == 1 else { throw .wrongArgumentCount("json.mset") }
         var call = try JSONCall(request, &context)
+        try call.precheck(pathsAt: stride(from: 2, to: request.count, by: 3), of: request, context)
         // The sort is stable.
         let order = stride(from: 1, to: request.count, by: 3).sorted {
             request[$0].order(to: request[$1]) < 0

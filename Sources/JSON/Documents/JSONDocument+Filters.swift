@@ -1,5 +1,21 @@
 extension JSONDocument {
-    mutating func matches(_ filter: JSONPath.Filter, _ node: JSONNode) throws(JSONError) -> Bool {
+    /// Evaluates the filter that has this number in the current path.
+    mutating func passes(_ filter: JSONPath.Filter, number: Int, _ node: JSONNode) throws(JSONError)
+        -> Bool
+    {
+        if let known = filterCache.verdict(ofFilter: number, on: node) {
+            try meter.charge(WorkMeter.nodeWork)
+            return known
+        }
+        let verdict = try matches(filter, node)
+        let byteCount = text.count
+        filterCache.note(verdict, ofFilter: number, on: node, textByteCount: byteCount)
+        return verdict
+    }
+
+    private mutating func matches(_ filter: JSONPath.Filter, _ node: JSONNode) throws(JSONError)
+        -> Bool
+    {
         try meter.charge(4 * WorkMeter.nodeWork)
         switch filter {
         case .any(let filters):
@@ -11,22 +27,46 @@ extension JSONDocument {
         case .not(let filter): return try !matches(filter, node)
         case .exists(let operand): return try !values(of: operand, at: node).isEmpty
         case .comparison(let left, let comparison, let right):
-            // It holds if any pair of values satisfies it, and so never for a missing value.
-            let (ones, others) = (try values(of: left, at: node), try values(of: right, at: node))
-            guard !others.isEmpty else { return false }
-            let (text, leftLiteral, rightLiteral) = (text, left.literal, right.literal)
-            for one in ones {
-                for other in others
-                where try comparison.holds(
-                    (leftLiteral.isEmpty ? text : leftLiteral.span).extracting(one),
-                    (rightLiteral.isEmpty ? text : rightLiteral.span).extracting(other),
-                    meter: &meter)
-                {
-                    return true
-                }
-            }
-            return false
+            return try anyPair(of: left, right, at: node) {
+                one, other, meter, _ throws(JSONError) in
+                try comparison.holds(one, other, meter: &meter)
+            } ?? false
+        case .differs(let left, let right):
+            return try anyPair(of: left, right, at: node) {
+                one, other, meter, _ throws(JSONError) in
+                try JSONPath.Comparison.notEqual.holds(one, other, meter: &meter)
+            } ?? true
+        case .matches(let left, let right):
+            return try anyPair(of: left, right, at: node) {
+                subject, pattern, meter, cache throws(JSONError) in
+                try meter.charge(WorkMeter.nodeWork)
+                guard subject[0] == ASCII.quote, pattern[0] == ASCII.quote else { return false }
+                let matcher = try cache.matcher(for: pattern, meter: &meter)
+                return try matcher.matches(subject, meter: &meter)
+            } ?? false
         }
+    }
+
+    /// Whether any pair of the operands' values passes `test`; `nil` if either operand has no value.
+    private mutating func anyPair(
+        of left: JSONPath.Operand, _ right: JSONPath.Operand, at node: JSONNode,
+        _ test: (Span<UInt8>, Span<UInt8>, inout WorkMeter, inout FilterCache) throws(JSONError) ->
+            Bool
+    ) throws(JSONError) -> Bool? {
+        let (ones, others) = (try values(of: left, at: node), try values(of: right, at: node))
+        guard !ones.isEmpty, !others.isEmpty else { return nil }
+        let (text, leftLiteral, rightLiteral) = (text, left.literal, right.literal)
+        for one in ones {
+            for other in others
+            where try test(
+                (leftLiteral.isEmpty ? text : leftLiteral.span).extracting(one),
+                (rightLiteral.isEmpty ? text : rightLiteral.span).extracting(other),
+                &meter, &filterCache)
+            {
+                return true
+            }
+        }
+        return false
     }
 
     /// Ranges of the document's text, or the range of a literal's own.
@@ -37,9 +77,9 @@ extension JSONDocument {
         case .literal(let literal): return [literal.indices]
         case .relative(let segments): return try ranges(of: select(segments, from: node))
         case .absolute(let segments, let number):
-            if let known = absoluteOperands[number] { return known }
+            if let known = filterCache.absoluteOperands[number] { return known }
             let found = try ranges(of: select(segments, from: .root))
-            absoluteOperands[number] = found
+            filterCache.absoluteOperands[number] = found
             return found
         }
     }

@@ -3,8 +3,9 @@ import Primitives
 extension JSONDocument {
     /// The values that `path` selects, in the order of RFC 9535. A value may occur twice, or within another one.
     package mutating func select(_ path: JSONPath) throws(JSONError) -> [JSONNode] {
-        try meter.charge(path.absoluteOperandCount)
-        absoluteOperands = Array(repeating: nil, count: path.absoluteOperandCount)
+        try meter.charge(path.absoluteOperandCount + (path.sharesWork ? path.filterCount : 0))
+        sharesWork = path.sharesWork
+        filterCache.reset(for: path)
         return try select(path.segments, from: .root)
     }
 
@@ -42,23 +43,30 @@ extension JSONDocument {
         -> [JSONNode]
     {
         var nodes = [start]
-        for segment in segments {
+        for position in segments.indices {
             if nodes.isEmpty { break }
+            // Values take two bytes or more, so most of these are repeats.
+            if sharesWork, nodes.count > text.count {
+                return try select(segments[position...], amongRepeated: nodes)
+            }
             try meter.charge(4 * WorkMeter.nodeWork)
             var selected: [JSONNode] = []
-            for node in nodes {
-                guard segment.descends else {
-                    try apply(segment.selectors, to: node, into: &selected)
-                    continue
-                }
-                try meter.charge(WorkMeter.nodeWork)
-                for container in try containers(within: node) {
-                    try apply(segment.selectors, to: container, into: &selected)
-                }
-            }
+            for node in nodes { try apply(segments[position], to: node, into: &selected) }
             nodes = selected
         }
         return nodes
+    }
+
+    mutating func apply(
+        _ segment: JSONPath.Segment, to node: JSONNode, into selected: inout [JSONNode]
+    ) throws(JSONError) {
+        guard segment.descends else {
+            return try apply(segment.selectors, to: node, into: &selected)
+        }
+        try meter.charge(WorkMeter.nodeWork)
+        for container in try containers(within: node) {
+            try apply(segment.selectors, to: container, into: &selected)
+        }
     }
 
     private mutating func apply(
@@ -113,8 +121,10 @@ extension JSONDocument {
             for position in stride(from: first, to: last, by: step) {
                 selected.append(children[position])
             }
-        case .filter(let filter):
-            for child in children where try matches(filter, child) { selected.append(child) }
+        case .filter(let filter, let number):
+            for child in children where try passes(filter, number: number, child) {
+                selected.append(child)
+            }
         }
     }
 }

@@ -22,8 +22,9 @@ package struct JSONDocument: ~Escapable {
     private var containers: [Container] = []
     /// The last container that was scanned to its end, so that its length, end and last child take one scan together.
     private var lastScanned: (start: Int, end: Int, lastChild: JSONBlocks.Child?)?
-    /// The values of the current path's absolute operands, once they are known.
-    var absoluteOperands: [[Range<Int>]?] = []
+    /// That of the current path.
+    var sharesWork = false
+    var filterCache = FilterCache()
 
     @_lifetime(copy text)
     package init(_ text: Span<UInt8>, outline: JSONOutline? = nil, meter: WorkMeter) {

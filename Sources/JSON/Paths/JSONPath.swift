@@ -1,3 +1,5 @@
+import Primitives
+
 /// A parsed path in either of Redis's syntaxes. Selection follows RFC 9535.
 package struct JSONPath: Equatable, Sendable {
     struct Segment: Equatable, Sendable {
@@ -12,7 +14,8 @@ package struct JSONPath: Equatable, Sendable {
         case index(Int)
         case slice(start: Int?, end: Int?, step: Int)
         case wildcard
-        case filter(Filter)
+        /// Filters are numbered, so that their verdicts can be kept.
+        case filter(Filter, number: Int)
     }
 
     indirect enum Filter: Equatable, Sendable {
@@ -21,6 +24,9 @@ package struct JSONPath: Equatable, Sendable {
         case not(Filter)
         case exists(Operand)
         case comparison(Operand, Comparison, Operand)
+        /// `!=` from ``ApplyLevel/pathFilters`` on, which also holds if a value is missing.
+        case differs(Operand, Operand)
+        case matches(Operand, pattern: Operand)
     }
 
     enum Comparison: Sendable { case equal, notEqual, less, lessOrEqual, greater, greaterOrEqual }
@@ -37,12 +43,17 @@ package struct JSONPath: Equatable, Sendable {
     /// The work of parsing one byte, in the units of ``WorkMeter``.
     package static let workPerByte = 64
     /// `.`, the default path of all commands.
-    package static let legacyRoot = JSONPath(segments: [], isLegacy: true, absoluteOperandCount: 0)
+    package static let legacyRoot = JSONPath(segments: [], isLegacy: true)
 
     var segments: [Segment]
     /// Whether the path is in the syntax without `$`, for which commands return one result instead of an array.
     package let isLegacy: Bool
-    let absoluteOperandCount: Int
+    var absoluteOperandCount = 0
+    var filterCount = 0
+    /// Whether a value that the path reaches many times is examined only once. That changes the work, never the selection.
+    var sharesWork = false
+    /// The lowest apply level at which the path's text has this meaning.
+    package internal(set) var minimumLevel = ApplyLevel.json
 
     package var isRoot: Bool { segments.isEmpty }
 
@@ -58,12 +69,36 @@ package struct JSONPath: Equatable, Sendable {
 }
 
 extension JSONPath {
-    package init(parsing text: Span<UInt8>) throws(JSONError) {
-        guard text.count <= JSONLimits.pathByteCount else {
-            throw JSONError("the path exceeds \(JSONLimits.pathByteCount >> 10) KiB")
-        }
-        var parser = PathParser(text)
+    /// Parses `text` with the syntax and meaning that it has at an apply level.
+    package init(parsing text: Span<UInt8>, level: UInt16) throws(JSONError) {
+        guard text.count <= JSONLimits.pathByteCount else { throw .pathTooLong }
+        var parser = PathParser(text, level: level)
         self = try parser.path()
+    }
+
+    /// Refuses a path that is too long or certainly too deep, at a small part of the cost of parsing it.
+    ///
+    /// A command with many paths calls it for all of them before it parses the first.
+    package static func precheck(_ text: Span<UInt8>) throws(JSONError) {
+        guard text.count <= JSONLimits.pathByteCount else { throw .pathTooLong }
+        var (offset, openCount, negationCount) = (0, 0, 0)
+        while offset < text.count {
+            let byte = text[offset]
+            offset += 1
+            switch Unicode.Scalar(byte) {
+            case "[", "(": openCount += 1
+            case "]", ")": openCount -= 1
+            case "'", "\"":
+                while offset < text.count, text[offset] != byte {
+                    offset += text[offset] == ASCII.backslash ? 2 : 1
+                }
+                offset += 1
+            default: break
+            }
+            negationCount = byte == UInt8(ascii: "!") ? negationCount + 1 : 0
+            // The innermost bracket need not hold a filter, and the last `!` may belong to `!=`.
+            guard openCount + negationCount <= JSONLimits.pathDepth + 1 else { throw .pathTooDeep }
+        }
     }
 
     /// Whether `text` is `$` or `.`, without parsing it.

@@ -5,7 +5,7 @@ import Primitives
 /// ```
 /// filter       conjunction ("||" conjunction)*
 /// conjunction  term ("&&" term)*
-/// term         "!" term | "(" filter ")" | operand (comparison operand)?
+/// term         "!" term | "(" filter ")" | operand ((comparison | "=~") operand)?
 /// operand      "@" segment* | "$" segment* | string | number | "true" | "false" | "null"
 /// ```
 extension PathParser {
@@ -23,9 +23,7 @@ extension PathParser {
     }
 
     private mutating func term() throws(JSONError) -> JSONPath.Filter {
-        guard depth < JSONLimits.pathDepth else {
-            throw JSONError("the path is nested more than \(JSONLimits.pathDepth) levels deep")
-        }
+        guard depth < JSONLimits.pathDepth else { throw .pathTooDeep }
         depth += 1
         defer { depth -= 1 }
         skipWhitespace()
@@ -37,6 +35,14 @@ extension PathParser {
         }
         let left = try operand()
         skipWhitespace()
+        if level >= ApplyLevel.pathFilters, skip("!=") {
+            minimumLevel = ApplyLevel.pathFilters
+            return .differs(left, try operand())
+        }
+        if level >= ApplyLevel.pathFilters, skip("=~") {
+            minimumLevel = ApplyLevel.pathFilters
+            return .matches(left, pattern: try pattern())
+        }
         if let comparison = comparison() { return .comparison(left, comparison, try operand()) }
         if case .literal = left { throw unexpected("expected a comparison") }
         return .exists(left)
@@ -48,6 +54,22 @@ extension PathParser {
         if skip("<") { return skip("=") ? .lessOrEqual : .less }
         if skip(">") { return skip("=") ? .greaterOrEqual : .greater }
         return nil
+    }
+
+    /// A literal is checked here, so that a bad one is refused whatever the document holds.
+    private mutating func pattern() throws(JSONError) -> JSONPath.Operand {
+        skipWhitespace()
+        let start = offset
+        guard next != UInt8(ascii: "/") else {
+            throw .invalidPath("a regular expression must be in quotes", at: start)
+        }
+        let pattern = try operand()
+        guard case .literal(let literal) = pattern else { return pattern }
+        guard literal[0] == ASCII.quote else {
+            throw .invalidPath("a regular expression must be a string", at: start)
+        }
+        _ = try RegexParser.parse(literal.span)
+        return pattern
     }
 
     private mutating func operand() throws(JSONError) -> JSONPath.Operand {

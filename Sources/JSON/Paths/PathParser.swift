@@ -13,16 +13,21 @@ struct PathParser: ~Escapable {
     /// The nesting of filters, parentheses and negations.
     var depth = 0
     var absoluteOperandCount = 0
+    private var filterCount = 0
+    let level: UInt16
+    /// See ``JSONPath/minimumLevel``.
+    var minimumLevel = ApplyLevel.json
 
     @_lifetime(copy text)
-    init(_ text: Span<UInt8>) { self.text = text }
+    init(_ text: Span<UInt8>, level: UInt16) {
+        self.text = text
+        self.level = level
+    }
 
     var next: UInt8 { text.byte(at: offset) }
 
     mutating func path() throws(JSONError) -> JSONPath {
-        if JSONPath.isRoot(text) {
-            return JSONPath(segments: [], isLegacy: next == ASCII.period, absoluteOperandCount: 0)
-        }
+        if JSONPath.isRoot(text) { return JSONPath(segments: [], isLegacy: next == ASCII.period) }
         let isLegacy = !text.has("$.", at: 0) && !text.has("$[", at: 0)
         var all: [JSONPath.Segment] = []
         if !isLegacy {
@@ -33,7 +38,9 @@ struct PathParser: ~Escapable {
         all += try segments()
         guard offset == text.count else { throw unexpected("expected '.' or '['") }
         return JSONPath(
-            segments: all, isLegacy: isLegacy, absoluteOperandCount: absoluteOperandCount)
+            segments: all, isLegacy: isLegacy, absoluteOperandCount: absoluteOperandCount,
+            filterCount: filterCount, sharesWork: level >= ApplyLevel.pathFilters,
+            minimumLevel: minimumLevel)
     }
 
     mutating func segments() throws(JSONError) -> [JSONPath.Segment] {
@@ -82,7 +89,11 @@ struct PathParser: ~Escapable {
 
     private mutating func selector() throws(JSONError) -> JSONPath.Selector {
         if skip("*") { return .wildcard }
-        if skip("?") { return .filter(try filter()) }
+        if skip("?") {
+            let condition = try filter()
+            filterCount += 1
+            return .filter(condition, number: filterCount - 1)
+        }
         if let name = try string() { return .name(name) }
         let start = try integer()
         guard skip(":") else {
@@ -150,7 +161,9 @@ struct PathParser: ~Escapable {
         let start = offset
         skipWhitespace()
         let position = offset
-        if skip("=~") { return .unsupported("regular expression filters", at: position) }
+        if level < ApplyLevel.pathFilters, skip("=~") {
+            return .unsupported("regular expression filters", at: position)
+        }
         if skip("(") { return .unsupported("path functions or script expressions", at: position) }
         let operators: [StaticString] = [
             "~", "+ ", "- ", "* ", "/ ", "% ", "in ", "nin ", "subsetof ", "anyof ", "noneof ",

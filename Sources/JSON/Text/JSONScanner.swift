@@ -21,6 +21,8 @@ package struct JSONScanner: ~Copyable, ~Escapable {
     private var copiedEnd = 0
     private var maximumDepth = 0
     private var mayHaveDuplicates = false
+    /// The fingerprints of large objects' names. Sorting them costs more than scanning, so it waits until the text is known to be valid.
+    private var uncheckedNames: [[UInt32]] = []
 
     @_lifetime(copy input)
     private init(_ input: Span<UInt8>) { self.input = input }
@@ -38,7 +40,8 @@ package struct JSONScanner: ~Copyable, ~Escapable {
             scanner.drop(end..<end)
             rewritten = scanner.output.take()
         }
-        if scanner.mayHaveDuplicates {
+        let uncheckedNames = scanner.uncheckedNames
+        if scanner.mayHaveDuplicates || uncheckedNames.contains(where: NameFilter.haveRepeat) {
             if let text = rewritten {
                 rewritten = DuplicateNames.resolve(in: text.span) ?? text
             } else {
@@ -93,7 +96,7 @@ package struct JSONScanner: ~Copyable, ~Escapable {
             guard input.byte(at: offset) == ASCII.comma else { break }
             offset &+= 1
         }
-        if names.mayHaveDuplicates() { mayHaveDuplicates = true }
+        if names.finish(unchecked: &uncheckedNames) { mayHaveDuplicates = true }
         return try find(ASCII.closeBrace, at: offset, else: "expected ',' or '}'") &+ 1
     }
 

@@ -37,11 +37,19 @@ struct NameFilter {
     }
 
     /// Call it once, after the last name.
+    ///
+    /// - Returns: Whether a repeat has been found. Past 64 names, the fingerprints are added to `unchecked` instead.
     @inline(__always)
-    mutating func mayHaveDuplicates() -> Bool {
+    mutating func finish(unchecked: inout [[UInt32]]) -> Bool {
         guard !hasRepeat, !rest.isEmpty else { return hasRepeat }
         for index in 0..<count { rest.append(first[index]) }
-        rest.sort()
-        return zip(rest, rest.dropFirst()).contains { $0 == $1 }
+        unchecked.append(rest)
+        return false
+    }
+
+    /// Checks fingerprints that ``finish(unchecked:)`` has left.
+    static func haveRepeat(_ fingerprints: [UInt32]) -> Bool {
+        let sorted = fingerprints.sorted()
+        return zip(sorted, sorted.dropFirst()).contains { $0 == $1 }
     }
 }
