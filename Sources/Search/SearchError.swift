@@ -15,6 +15,10 @@ package struct SearchError: Error, Equatable, Sendable {
     package static let paused = SearchError(JSONError.paused.message)
     static let tooMuchWork = SearchError(
         "the query is too expensive for an index of this size; use fewer terms or wildcards")
+    package static let queryTooLong = SearchError(
+        "the query exceeds \(SearchLimits.queryByteCount >> 20) MiB")
+    static let queryTooDeep = SearchError(
+        "the query is nested more than \(SearchLimits.queryDepth) levels deep")
 
     static func needsText(_ subject: String) -> SearchError {
         SearchError(

@@ -50,10 +50,11 @@ extension StateMachine {
             == false
     }
 
-    /// See ``IndexUse/prefixes(of:in:)``.
+    /// See ``IndexUse/prefixes(of:in:level:)``.
     func indexedPrefixes(of request: borrowing Request, _ use: IndexUse, in database: DatabaseID)
         -> [[UInt8]]
     {
-        database.number.map { use.prefixes(of: request, in: numberedDatabases[$0].keyspace) } ?? []
+        guard let number = database.number else { return [] }
+        return use.prefixes(of: request, in: numberedDatabases[number].keyspace, level: level)
     }
 }

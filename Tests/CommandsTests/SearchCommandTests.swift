@@ -188,6 +188,75 @@ import Workloads
         expect(replies, equals: [refusal, refusal, "+OK\r\n", "+OK\r\n"])
     }
 
+    @Test("replies change with feature version 16", arguments: [false, true])
+    func levels(isNew: Bool) {
+        var runner = makeRunner(
+            "FT.CREATE i ON JSON SCHEMA $.t AS t TAG", #"JSON.SET k $ '{"t":null}'"#)
+        if isNew { runner.context.level = ApplyLevel.searchCompatibility }
+        let found = runner.run("FT.SEARCH i * RETURN 2 t $.none").text
+        expect(
+            found,
+            equals: "*3\r\n:1\r\n$1\r\nk\r\n" + (isNew ? "*2\r\n$1\r\nt\r\n$-1\r\n" : "*0\r\n"))
+        let info = runner.run("FT.INFO i").text
+        expect(info.hasPrefix(isNew ? "*54\r\n" : "*22\r\n"))
+        expect(info.contains("+num_docs\r\n:1\r\n+num_records\r\n"), equals: !isNew)
+    }
+
+    @Test("a query that is too long is refused before it is copied or moved to a worker thread")
+    func longQuery() {
+        var runner = makeRunner("FT.CREATE i SCHEMA t TAG")
+        runner.context.level = ApplyLevel.searchCompatibility
+        let query = [UInt8](repeating: 0x20, count: SearchLimits.queryByteCount + 1)
+        let outcome = runner.run("FT.SEARCH i", [query], inlineWork: 1024)
+        let wasSuspended = runner.wasSuspended
+        expect(outcome.text, equals: "-ERR the query exceeds 16 MiB\r\n")
+        expect(outcome.commonWork == 0 && !wasSuspended)
+    }
+
+    @Test("AND is refused where it is not a stop word", arguments: ["0", "1 the", "2 the And"])
+    func stopWords(list: String) {
+        var runner = makeRunner("FT.CREATE i STOPWORDS \(list) SCHEMA t TAG")
+        runner.context.level = ApplyLevel.searchCompatibility
+        let reply = runner.run("FT.SEARCH i '@t:{a} AND @t:{b}'").text
+        expect(reply.hasPrefix(list.hasSuffix("And") ? "*1" : "-ERR Syntax error"))
+    }
+
+    @Test("an index keeps the meaning that its paths had when it was defined") func pathLevels()
+        throws
+    {
+        let schema = "ON JSON SCHEMA $[?(@.state!=1)].id AS id TAG"
+        var runner = makeRunner("FT.CREATE old \(schema)", #"JSON.SET k $ '[{"id":"a"}]'"#)
+        let refusal = runner.run(#"FT.CREATE r ON JSON SCHEMA '$[?(@=~"a")]' TAG"#).text
+        expect(refusal.contains("regular expression filters"))
+        runner.context.level = ApplyLevel.pathFilters
+        runner.run("FT.CREATE new \(schema)")
+        for _ in 0..<2 {
+            let counts = ["old", "new"].map { runner.run("FT.SEARCH \($0) @id:{a} LIMIT 0 0").text }
+            expect(counts, equals: ["*1\r\n:0\r\n", "*1\r\n:1\r\n"])
+            let records = snapshot(of: &runner.keyspace)
+            var decoder = SnapshotDecoder(hashSecret: 1, isWhole: true)
+            try decoder.decode(records, in: 0..<records.count)
+            decoder.finish(into: &runner.keyspace)
+        }
+    }
+
+    @Test("an index whose paths need feature version 16 can't be restored below it")
+    func restoredPaths() {
+        var source = makeRunner()
+        source.context.level = ApplyLevel.pathFilters
+        source.run("FT.CREATE i ON JSON SCHEMA $[?(@!=1)] TAG")
+        // A record is two bytes and the key behind its length. The last nine bytes end the snapshot.
+        let records = Array(snapshot(of: &source.keyspace).dropLast(9))
+        let key = Array(records[6..<6 + Int(records[2])])
+        for level in [ApplyLevel.search, ApplyLevel.pathFilters] {
+            var target = makeRunner()
+            var place = target.keyspace.locate(key.span, now: 0)
+            let result = try? target.keyspace.restore(
+                records, of: key.span, at: &place, level: level)
+            expect(result == true, equals: level == ApplyLevel.pathFilters)
+        }
+    }
+
     @Test("the sharded keyspace has no indexes") func sharded() {
         var runner = CommandRunner()
         let reply = runner.run("FT.CREATE i SCHEMA t TAG")

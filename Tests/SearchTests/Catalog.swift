@@ -13,22 +13,26 @@ enum Catalog {
         "a": ["t": "Red, blue", "c": "Up;x,y", "n": "1", "g": "10,50"],
         "b": ["t": "green", "c": "", "n": "2", "g": "10,51"],
         "c": ["t": "me@x.org,two words,a|b,star*,ÄRGER", "n": "-0.5"],
-        "d": ["n": "inf"],
+        "d": ["c": #"C:\dir"#, "n": "inf"],
     ]
 
-    static func request(_ query: String, _ options: String = "") throws(SearchError)
+    static func request(_ query: String, _ options: String = "", level: UInt16 = ApplyLevel.newest)
+        throws(SearchError)
         -> SearchRequest
     {
         try SearchRequest(
             words: [Array(query.utf8)] + words(options),
-            for: try IndexDefinition(words: words(schema))
+            for: try IndexDefinition(words: words(schema), level: level), level: level
         ) { 111_200 * ($0.latitude - $1.latitude).magnitude }
     }
 
     /// The keys that match, joined.
-    static func find(_ query: String, _ options: String = "") throws -> String {
+    static func find(_ query: String, _ options: String = "", level: UInt16 = ApplyLevel.newest)
+        throws -> String
+    {
         let (query, definition) = (
-            try request(query, options).query, try IndexDefinition(words: words(schema))
+            try request(query, options, level: level).query,
+            try IndexDefinition(words: words(schema), level: level)
         )
         var (builder, meter, found) = (RecordBuilder(), WorkMeter(), "")
         for (key, fields) in hashes {

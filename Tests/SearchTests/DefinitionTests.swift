@@ -6,7 +6,7 @@ import Testing
 @Suite("Index definitions") struct DefinitionTests {
     @Test("options and fields are read in any case") func parsing() throws {
         let line = "i on json prefix 2 a: b: NOHL schema $.t as t tag sortable $.n numeric"
-        let definition = try IndexDefinition(words: words(line))
+        let definition = try IndexDefinition(words: words(line), level: ApplyLevel.newest)
         expect(definition.isJSON && definition.prefixes == words("a: b:"))
         expect(definition.fields.map(\.name), equals: words("t $.n"))
         expect(definition.fields.map(\.kind), equals: [.tag, .numeric])
@@ -15,7 +15,8 @@ import Testing
     }
 
     @Test("the default is all hashes, with commas between tags") func defaults() throws {
-        let definition = try IndexDefinition(words: words("i SCHEMA t TAG"))
+        let definition = try IndexDefinition(
+            words: words("i SCHEMA t TAG"), level: ApplyLevel.newest)
         expect(!definition.isJSON && definition.prefixes == [[]])
         expect(definition.fields[0].separator, equals: UInt8(ascii: ","))
     }
@@ -33,7 +34,9 @@ import Testing
             ("i X SCHEMA t TAG", "unknown argument"),
         ])
     func refusals(line: String, message: String) {
-        expect(refusal { try IndexDefinition(words: words(line)) }.contains(message))
+        expect(
+            refusal { try IndexDefinition(words: words(line), level: ApplyLevel.newest) }.contains(
+                message))
     }
 
     @Test("fields, prefixes and bytes are limited", arguments: [0, 1]) func limits(excess: Int) {
@@ -44,24 +47,32 @@ import Testing
             "i SCHEMA" + fields, name + " SCHEMA t TAG",
             "i PREFIX \(prefixCount)\(String(repeating: " p", count: prefixCount)) SCHEMA t TAG",
         ] {
-            let isAccepted = refusal { try IndexDefinition(words: words(line)) } == "accepted"
+            let isAccepted =
+                refusal { try IndexDefinition(words: words(line), level: ApplyLevel.newest) }
+                == "accepted"
             expect(isAccepted, equals: (excess == 0), "\(line.suffix(30))")
         }
     }
 
     @Test("FT.ALTER adds fields, and can't change the last one") func altering() throws {
-        let definition = try IndexDefinition(words: words("i SCHEMA t TAG"))
-        let altered = try definition.altered(by: words("SKIPINITIALSCAN SCHEMA ADD n NUMERIC"))
+        let definition = try IndexDefinition(
+            words: words("i SCHEMA t TAG"), level: ApplyLevel.newest)
+        let altered = try definition.altered(
+            by: words("SKIPINITIALSCAN SCHEMA ADD n NUMERIC"), level: ApplyLevel.newest)
         expect(altered.words, equals: words("i SCHEMA t TAG n NUMERIC"))
         for added in ["t NUMERIC", "SORTABLE AS x TAG", "NOINDEX TAG"] {
             expect(
-                refusal { try definition.altered(by: words("SCHEMA ADD \(added)")) },
+                refusal {
+                    try definition.altered(
+                        by: words("SCHEMA ADD \(added)"), level: ApplyLevel.newest)
+                },
                 differsFrom: "accepted")
         }
     }
 
     @Test("the stored bytes never change") func golden() throws {
-        let index = CatalogEntry.index(try IndexDefinition(words: words("i SCHEMA t TAG")))
+        let index = CatalogEntry.index(
+            try IndexDefinition(words: words("i SCHEMA t TAG"), level: ApplyLevel.newest))
         let alias = CatalogEntry.alias(name: [0x61], index: [0x69])
         for (entry, expected) in [
             (index, "01" + "0100000069" + "06000000534348454d41" + "0100000074" + "03000000544147"),

@@ -1,4 +1,5 @@
 import Expectations
+import Primitives
 import Search
 import Testing
 
@@ -44,6 +45,55 @@ import Testing
     }
 
     @Test(
+        "in dialect 1, a negation ends at the next - or ~, and an optional part at the next ~",
+        arguments: [
+            ("@n:[-inf inf] -@t:{red} -@t:{green}", "cd", "bcd"),
+            ("-@t:{red} -@t:{green} -@n:[-1 0]", "d", "bcd"),
+            ("-@t:{red} @n:[1 1] -@t:{green}", "cd", "bcd"),
+            ("-@t:{red} -@t:{green} @n:[9 9]", "bcd", "bcd"),
+            ("@t:{red} | -@t:{green} -@n:[1 1]", "cd", "acd"),
+            ("-@t:{red} ~@n:[1 2] ~@n:[1 1] @t:{none}", "bcd", "bcd"),
+            ("-@t:{red} | -@n:[1 2] -@t:{green}", "", ""),
+            ("~@t:{red} -@t:{green}", "abcd", "abcd"),
+            ("-(@t:{red} -@t:{green})", "bcd", "bcd"),
+        ])
+    func negations(query: String, keys: String, formerKeys: String) throws {
+        try expect(Catalog.find(query), equals: keys)
+        try expect(Catalog.find(query, level: ApplyLevel.search), equals: formerKeys)
+    }
+
+    @Test(
+        "AND and && between conditions mean the same as a space",
+        arguments: [" AND ", " and ", " && ", "&&", " & "], ["DIALECT 1", "DIALECT 2"])
+    func conjunctions(joint: String, dialect: String) throws {
+        for parts in [
+            ["@t:{red}", "@n:[1 2]"], ["@n>0", "@n<2"], ["-@t:{red}", "-@t:{green}"],
+            ["-@t:{red}", "(@n:[1 2])"], ["@t:{green} | @t:{red}", "@n:[1 1]"],
+        ] {
+            let query = parts.joined(separator: joint)
+            let expected = try Catalog.find(parts.joined(separator: " "), dialect)
+            try expect(Catalog.find(query, dialect), equals: expected, "\(query)")
+            let former = refusal { try Catalog.request(query, dialect, level: ApplyLevel.search) }
+            expect(former, differsFrom: "accepted")
+        }
+    }
+
+    @Test(
+        "escapes and parameters in tags are resolved as in Redis",
+        arguments: [
+            ("@t:{$p}", #"me\@x\.org"#, "c", ""), ("@t:{$p*}", #"me\@x"#, "c", ""),
+            ("@t:{*$p}", #"x\.org"#, "c", ""), ("@t:{$p}", #"star\*"#, "c", ""),
+            ("@c:{$p}", #"C:\dir"#, "d", "d"), ("@c:{$p}", #"C\:\\dir"#, "d", ""),
+            (#"@c:{"C:\dir"}"#, "x", "d", ""), (#"@t:{*"x.org"}"#, "x", "c", ""),
+            ("@t:{w'$p'}", "g*e?", "b", ""),
+        ])
+    func escapes(query: String, value: String, keys: String, formerKeys: String) throws {
+        let options = "PARAMS 2 p \(value) DIALECT 2"
+        try expect(Catalog.find(query, options), equals: keys)
+        try expect(Catalog.find(query, options, level: ApplyLevel.search), equals: formerKeys)
+    }
+
+    @Test(
         "a parameter is a value, never syntax",
         arguments: [
             ("@t:{$p}", "a|b", "c"), ("@t:{$p}", "gr*", ""), ("@t:{$p*}", "gr", "b"),
@@ -80,6 +130,12 @@ import Testing
             ("*", "PARAMS 4 p 1 p 2", "Duplicate parameter"), ("*", "SORTBY x", "not loaded"),
             ("*", "SORTBY g", "no order"), ("*", "LIMIT 0 1000001", "LIMIT needs"),
             ("*", "LIMIT -1 1", "LIMIT needs"), ("*", "DIALECT 5", "DIALECT needs"),
+            ("@t:{a} OR @t:{b}", "", "the operators are"),
+            ("@t:{a} NOT @t:{b}", "", "the operators are"),
+            ("@t:{a} and*", "", "needs full-text search"),
+            ("@t:{a} AND", "", "expected a condition"),
+            ("@t:{a} || @t:{b}", "", "expected a condition"),
+            ("@t:{two $p}", "PARAMS 2 p words", "a whole tag"),
             ("*", "RETURN 2 a", "fewer follow"), ("*", "NOTHING", "Unknown argument"),
         ])
     func refusals(query: String, options: String, message: String) {
@@ -96,6 +152,36 @@ import Testing
         }
         expect(outcome(SearchLimits.queryDepth - 1), equals: "accepted")
         expect(outcome(SearchLimits.queryDepth).contains("nested"))
+    }
+
+    /// The parser would stop at the unknown field.
+    @Test("limits are checked before any condition is parsed") func earlyRefusal() {
+        let large = "PARAMS 2 p \(String(repeating: "x", count: 1 << 16))"
+        for (ending, options, reason) in [
+            (String(repeating: "(", count: 256), "", "nested"),
+            (String(repeating: "- ", count: 256) + "@t:{a}", "", "nested"),
+            (String(repeating: "~(", count: 128), "", "nested"),
+            (String(repeating: "@t:{$p} ", count: 256), large, "exceeds"),
+        ] {
+            let query = "@unknown:{a} " + ending
+            expect(refusal { try Catalog.request(query, options) }.contains(reason), "\(reason)")
+            let former = refusal { try Catalog.request(query, options, level: ApplyLevel.search) }
+            expect(former.contains("Unknown field"))
+        }
+    }
+
+    @Test(
+        "parentheses and signs within a condition are not nesting",
+        arguments: [
+            "@t:{((a}", #"@t:{a | "}(("}"#, "@t:{w'}(('}", #"@t:{\}((}"#, "@n:[(1 (2]", "@n > -1",
+            "ismissing(@t)",
+        ])
+    func notNested(condition: String) {
+        let count = SearchLimits.queryDepth - 1
+        let query =
+            String(repeating: "(", count: count) + "\(condition) \(condition)"
+            + String(repeating: ")", count: count)
+        expect(refusal { try Catalog.request(query, "DIALECT 2") }, equals: "accepted")
     }
 
     @Test("a query's size counts its parameters") func size() {

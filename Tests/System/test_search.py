@@ -189,6 +189,33 @@ def test_queries_equal_a_scan_from_50_connections(route, request):
             assert found(reader, text, kind) == {key for key, record in records.items() if matches(record)}, text
 
 
+@pytest.mark.parametrize(("words", "expected"), [
+    (["@team:{a} -@state:{banned} -@role:{robot}"], {"ann"}),
+    (["@team:{a} AND -@state:{banned} && -@role:{robot}"], {"ann"}),
+    (["@role:{$v}", "PARAMS", 2, "v", r"gpt\-4\.1\-mini", "DIALECT", 2], {"ann"}),
+], ids=["negations", "conjunctions", "escapes"])
+def test_queries_that_clients_build_mean_what_they_do_in_redis(client, words, expected):
+    run(client, "FT.CREATE idx SCHEMA team TAG state TAG role TAG", "HSET ann team a role gpt-4.1-mini", "HSET bob team a state banned",
+        "HSET eve team a role robot")
+    assert set(search(client, *words)[1]) == expected
+    assert set(client.eval("return redis.call('FT.SEARCH', 'idx', unpack(ARGV))", 0, *words)[1::2]) == expected
+
+
+def test_a_null_member_is_returned_as_nil(route):
+    client = route()
+    run(client, "FT.CREATE idx ON JSON SCHEMA $.t AS t TAG", 'JSON.SET k $ {"t":null}')
+    assert search(client, "*", "RETURN", 2, "t", "$.none") == (1, {"k": {"t": None}})
+
+
+def test_info_has_the_positions_that_node_redis_4_reads(client):
+    run(client, CREATE, "HSET app:1 t a,b", "HSET app:2 n x", "FT.SEARCH idx *")
+    reply = client.execute_command("FT.INFO", "idx")
+    assert {position: reply[position - 1:position + 1] for position in (9, 15, 39, 41, 43, 49)} == {
+        9: ["num_docs", 1], 15: ["num_records", 2], 39: ["hash_indexing_failures", 1], 41: ["indexing", 0], 43: ["percent_indexed", "1"],
+        49: ["stopwords_list", []]}
+    assert (reply[44], len(reply[45]), reply[46], len(reply[47])) == ("gc_stats", 14, "cursor_stats", 8)
+
+
 def test_text_and_vector_queries_are_refused(route):
     client = route()
     run(client, "FT.CREATE idx SCHEMA t TAG body TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2", "HSET a t x body hello v abcd")

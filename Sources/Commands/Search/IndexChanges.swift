@@ -6,11 +6,12 @@ import Search
 /// What `FT.CREATE` and `FT.DROPINDEX` would do. A shard needs that before it runs them, for ACLs and keyspace events.
 package enum IndexChanges {
     /// The definition that an `FT.CREATE` declares.
-    package static func definition(of request: borrowing Request) throws(CommandError)
+    package static func definition(of request: borrowing Request, level: UInt16)
+        throws(CommandError)
         -> IndexDefinition
     {
         try checkSize(of: request)
-        do { return try IndexDefinition(words: Array(request.words[1...])) } catch {
+        do { return try IndexDefinition(words: Array(request.words[1...]), level: level) } catch {
             throw CommandError(error)
         }
     }

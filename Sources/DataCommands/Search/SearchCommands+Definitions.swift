@@ -11,7 +11,7 @@ extension SearchCommands {
         let slot = try context.slotOfIndexes()
         try context.willDo(
             commonWork: workOfDefinition(request) + IndexChanges.workOfCatalog(keyspace))
-        let definition = try IndexChanges.definition(of: request)
+        let definition = try IndexChanges.definition(of: request, level: context.level)
         guard keyspace.catalogEntry(named: definition.name) == nil else { throw .indexExists }
         guard
             keyspace.indexedPrefixCount + definition.prefixes.count <= SearchLimits.totalPrefixCount
@@ -26,7 +26,7 @@ extension SearchCommands {
 
     static let weighCreate: WeighBody = { keyspace, request, context in
         guard keyspace.catalogEntry(named: request.copy(1)) == nil,
-            let definition = try? IndexChanges.definition(of: request)
+            let definition = try? IndexChanges.definition(of: request, level: context.level)
         else { return 0 }
         return keyspace.estimatedByteCount(of: definition, seed: context.seed)
             + keyspace.unbuiltIndexByteCount
@@ -37,7 +37,7 @@ extension SearchCommands {
         try context.willDo(
             commonWork: workOfDefinition(request) + 1024 * index.definition.words.count
                 + IndexChanges.workOfCatalog(keyspace))
-        let definition = try altered(index, by: request)
+        let definition = try altered(index, by: request, level: context.level)
         keyspace.removeCatalogEntry(named: definition.name)
         try addIndex(definition, to: &keyspace, in: try context.slotOfIndexes(), seed: context.seed)
         reply.ok()
@@ -45,7 +45,7 @@ extension SearchCommands {
 
     static let weighAlter: WeighBody = { keyspace, request, context in
         guard let index = keyspace.searchIndex(named: request.copy(1)),
-            let definition = try? altered(index, by: request)
+            let definition = try? altered(index, by: request, level: context.level)
         else { return 0 }
         let replaced =
             index.isBuilt ? index.byteCount : max(index.byteCount, index.estimatedByteCount)
@@ -119,12 +119,14 @@ extension SearchCommands {
 
     // MARK: Helpers
 
-    private static func altered(_ index: SearchIndex, by request: borrowing Request)
+    private static func altered(_ index: SearchIndex, by request: borrowing Request, level: UInt16)
         throws(CommandError)
         -> IndexDefinition
     {
         try IndexChanges.checkSize(of: request)
-        do { return try index.definition.altered(by: Array(request.words[2...])) } catch {
+        do {
+            return try index.definition.altered(by: Array(request.words[2...]), level: level)
+        } catch {
             throw CommandError(error)
         }
     }

@@ -19,6 +19,11 @@ extension SearchCommands {
         let index = try context.index(
             of: request, in: keyspace, else: .noSuchIndex(request.copy(1)))
         let (definition, now) = (index.definition, context.now)
+        if context.level >= ApplyLevel.searchCompatibility,
+            request[2].count > SearchLimits.queryByteCount
+        {
+            throw CommandError(SearchError.queryTooLong)
+        }
         try context.willDo(
             commonWork: (request.bytes.count - request[0].count) * SearchRequest.workPerByte)
         let words = Array(request.words[2...])
@@ -27,7 +32,7 @@ extension SearchCommands {
         let search: SearchRequest
         do throws(SearchError) {
             search = try SearchRequest(
-                words: words, for: definition, distance: distance)
+                words: words, for: definition, level: context.level, distance: distance)
         } catch {
             throw CommandError(error)
         }
@@ -157,12 +162,13 @@ extension SearchCommands {
                 place.type == .json
                 ? try values(
                     of: columns, ofDocumentAt: place, in: keyspace, areArrays: search.dialect >= 3,
+                    returnsNulls: search.returnsNulls,
                     meter: &meter)
                 : try values(of: columns, ofHashAt: place, in: keyspace, meter: &meter)
             reply.map(pairs.count)
             for (label, value) in pairs {
                 reply.bulk(label)
-                reply.bulk(value)
+                if let value { reply.bulk(value) } else { reply.null() }
             }
             return
         }
@@ -194,7 +200,7 @@ extension SearchCommands {
         }
     }
 
-    private typealias Pair = (label: [UInt8], value: [UInt8])
+    private typealias Pair = (label: [UInt8], value: [UInt8]?)
 
     private static func values(
         of columns: [SearchRequest.Column], ofHashAt place: borrowing Place,
@@ -218,10 +224,10 @@ extension SearchCommands {
         return pairs
     }
 
-    /// Below dialect 3, a value is the path's first match: a string without its quotes, a boolean as 1 or 0, anything else as JSON.
+    /// Below dialect 3, a value is the path's first match: a string without its quotes, a boolean as 1 or 0, null as nil, anything else as JSON.
     private static func values(
         of columns: [SearchRequest.Column], ofDocumentAt place: borrowing Place,
-        in keyspace: borrowing Keyspace, areArrays: Bool,
+        in keyspace: borrowing Keyspace, areArrays: Bool, returnsNulls: Bool,
         meter: inout WorkMeter
     ) throws(SearchError) -> [Pair] {
         try meter.allow(byteCount: keyspace.bytes(at: place).count + 8 * columns.count)
@@ -232,7 +238,8 @@ extension SearchCommands {
             for column in columns {
                 guard let path = column.path, case let nodes = try document.select(path),
                     let first = nodes.first,
-                    case let kind = document.kind(of: first), areArrays || kind != .null
+                    case let kind = document.kind(of: first),
+                    areArrays || returnsNulls || kind != .null
                 else { continue }
                 var value =
                     areArrays
@@ -245,7 +252,7 @@ extension SearchCommands {
                 try document.meter.charge(column.label.count)
                 byteCount += value.count
                 guard byteCount <= JSONLimits.byteCount else { throw .replyTooLarge }
-                pairs.append((column.label, value))
+                pairs.append((column.label, areArrays || kind != .null ? value : nil))
             }
         } catch {
             throw SearchError(error)

@@ -1,4 +1,5 @@
 import Primitives
+import Search
 
 /// Strings in snapshots, and all other values that are only bytes; what commands do with them is in
 /// `Keyspace+Strings.swift`.
@@ -73,6 +74,10 @@ extension SnapshotDecoder {
         _ value: Span<UInt8>, of type: ValueType, _ mark: CacheMark?, at offset: Int
     ) throws(DecodingFailure) {
         guard type.mayHold(value) else { throw DecodingFailure(what: type.name, offset: offset) }
+        if type == .index, case let needed = CatalogEntry.minimumLevel(of: value), level < needed {
+            throw DecodingFailure(
+                what: "search index (its paths need a cluster of level \(needed))", offset: offset)
+        }
         if type == .rate, level < ApplyLevel.spreadRules, RateValue(value).hasPhase {
             throw Self.movedRateFailure(at: offset)
         }

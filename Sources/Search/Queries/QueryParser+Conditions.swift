@@ -151,32 +151,51 @@ extension QueryParser {
     }
 
     private mutating func tag() throws(SearchError) -> [TagPattern.Symbol] {
-        if take("w'") { return try quoted(until: "'", hasWildcards: true) }
-        if take("\"") { return try quoted(until: "\"", hasWildcards: false) }
-        if take("'") { return try quoted(until: "'", hasWildcards: false) }
+        if followsRedis, take("w'$") {
+            let name = term(at: offset)
+            offset += name.count
+            let value = try parameter(name)
+            try expect("'")
+            return Self.symbols(of: value[...], isPattern: true, keepsBackslashes: false)
+        }
+        if take("w'") { return try quoted(until: "'", isPattern: true) }
+        _ = peek()
         let start = offset
         let isSuffix = take("*")
-        let symbols: [TagPattern.Symbol]
-        if take("$") {
+        let mayBeQuoted = followsRedis || !isSuffix
+        var symbols: [TagPattern.Symbol]
+        if let quote = ["\"", "'"].first(where: { mayBeQuoted && take($0) }) {
+            symbols = try quoted(until: quote, isPattern: false)
+            if followsRedis, take("*") { symbols.append(.anyText) }
+        } else if take("$") {
             let name = word()
             let isPrefix = name.last == UInt8(ascii: "*")
+            let value = try parameter(isPrefix ? name.dropLast() : name)
             symbols =
-                try parameter(isPrefix ? name.dropLast() : name).map { .byte($0) }
-                + (isPrefix ? [.anyText] : [])
+                followsRedis
+                ? Self.symbols(of: value[...], isPattern: false, keepsBackslashes: true)
+                : value.map { .byte($0) }
+            if isPrefix { symbols.append(.anyText) }
         } else {
-            symbols = plainTag()
+            symbols = try plainTag()
             guard offset > start else { throw syntaxError("expected a tag") }
         }
         return isSuffix ? [.anyText] + symbols : symbols
     }
 
     /// Reads up to `|` or `}`. Only a star at the end is a wildcard.
-    private mutating func plainTag() -> [TagPattern.Symbol] {
+    private mutating func plainTag() throws(SearchError) -> [TagPattern.Symbol] {
         var symbols: [TagPattern.Symbol] = []
         var (end, escapedEnd) = (0, 0)
         while offset < text.count, text[offset] != UInt8(ascii: "|"),
             text[offset] != UInt8(ascii: "}")
         {
+            if followsRedis, text[offset] == UInt8(ascii: "$"), !parameters.isEmpty {
+                let name = term(at: offset + 1)
+                guard parameters.value(named: name.span) == nil else {
+                    throw syntaxError("a parameter must be a whole tag")
+                }
+            }
             let isEscaped = text[offset] == UInt8(ascii: "\\") && offset + 1 < text.count
             if isEscaped { (offset, escapedEnd) = (offset + 1, symbols.count + 1) }
             symbols.append(.byte(text[offset]))
@@ -190,23 +209,38 @@ extension QueryParser {
         return symbols
     }
 
-    private mutating func quoted(until quote: Unicode.Scalar, hasWildcards: Bool)
-        throws(SearchError)
+    private mutating func quoted(until quote: String, isPattern: Bool) throws(SearchError)
         -> [TagPattern.Symbol]
     {
+        let (start, delimiter) = (offset, quote.utf8.first)
+        while offset < text.count, text[offset] != delimiter {
+            offset += text[offset] == UInt8(ascii: "\\") && offset + 1 < text.count ? 2 : 1
+        }
+        let end = offset
+        try expect(quote)
+        return Self.symbols(
+            of: text[start..<end], isPattern: isPattern,
+            keepsBackslashes: followsRedis && !isPattern)
+    }
+
+    /// Resolves escapes, and in a pattern the wildcards. If it `keepsBackslashes`, only punctuation and white space can be escaped.
+    private static func symbols(
+        of bytes: ArraySlice<UInt8>, isPattern: Bool, keepsBackslashes: Bool
+    ) -> [TagPattern.Symbol] {
         var symbols: [TagPattern.Symbol] = []
-        while offset < text.count, text[offset] != UInt8(ascii: quote) {
-            switch text[offset] {
-            case UInt8(ascii: "\\") where offset + 1 < text.count:
-                offset += 1
-                symbols.append(.byte(text[offset]))
-            case UInt8(ascii: "*") where hasWildcards: symbols.append(.anyText)
-            case UInt8(ascii: "?") where hasWildcards: symbols.append(.anyCharacter)
+        var index = bytes.startIndex
+        while index < bytes.endIndex {
+            switch bytes[index] {
+            case UInt8(ascii: "\\")
+            where index + 1 < bytes.endIndex && (!keepsBackslashes || bytes[index + 1].isEscapable):
+                index += 1
+                symbols.append(.byte(bytes[index]))
+            case UInt8(ascii: "*") where isPattern: symbols.append(.anyText)
+            case UInt8(ascii: "?") where isPattern: symbols.append(.anyCharacter)
             case let byte: symbols.append(.byte(byte))
             }
-            offset += 1
+            index += 1
         }
-        try expect(String(quote))
         return symbols
     }
 

@@ -2,36 +2,34 @@ import Primitives
 
 /// Parses the text of a query against an index's schema (Redis: "Query syntax").
 ///
-/// In dialect 1, `|` binds more tightly than an intersection, and `-` covers the rest of its group. From dialect 2 on, `-` binds
-/// most tightly and `|` least.
+/// In dialect 1, `|` binds more tightly than an intersection. There, `-` covers the intersection that follows it up to the next `-`
+/// or `~`, and `~` covers it up to the next `~`. From dialect 2 on, `-` binds most tightly and `|` least.
 struct QueryParser {
     let text: [UInt8]
     var offset = 0
     let definition: IndexDefinition
     let distance: Coordinates.Distance
     private let dialect: Int
-    private let parameters: SortedMap<ParameterName, [UInt8]>
+    let parameters: QueryParameters
+    /// Whether the level is at least ``ApplyLevel/searchCompatibility``.
+    let followsRedis: Bool
+    /// To Redis, `AND` is no operator but a stop word, which it drops unless the index has a list without it.
+    private let dropsAnd: Bool
     private var depth = 0
     private var substitutedByteCount = 0
 
-    struct ParameterName: Comparable {
-        let bytes: [UInt8]
-
-        static func < (left: Self, right: Self) -> Bool {
-            left.bytes.lexicographicallyPrecedes(right.bytes)
-        }
-    }
-
     init(
-        _ text: [UInt8], for definition: IndexDefinition, dialect: Int,
-        parameters: SortedMap<ParameterName, [UInt8]>, distance: @escaping Coordinates.Distance
+        _ text: [UInt8], for definition: IndexDefinition, dialect: Int, parameters: QueryParameters,
+        level: UInt16, distance: @escaping Coordinates.Distance
     ) {
         (self.text, self.definition, self.dialect) = (text, definition, dialect)
         (self.parameters, self.distance) = (parameters, distance)
+        followsRedis = level >= ApplyLevel.searchCompatibility
+        dropsAnd = definition.stopWords?.contains(where: Self.isAnd) ?? true
     }
 
     mutating func query() throws(SearchError) -> Query {
-        guard text.count <= SearchLimits.queryByteCount else { throw Self.tooLong }
+        guard text.count <= SearchLimits.queryByteCount else { throw .queryTooLong }
         guard peek() != nil else { return .any([]) }
         let query = try group()
         guard peek() == nil else { throw syntaxError("unmatched ')'") }
@@ -47,27 +45,49 @@ struct QueryParser {
         return parts.count == 1 ? parts[0] : .any(parts)
     }
 
-    private mutating func intersection() throws(SearchError) -> Query {
+    /// It ends with its group, or before an operand that begins with one of the `prefixes`.
+    private mutating func intersection(upTo prefixes: String = "") throws(SearchError) -> Query {
         var parts: [Query] = []
         repeat {
             var alternatives = [try operand()]
             while dialect == 1, take("|") { alternatives.append(try operand()) }
             parts.append(alternatives.count == 1 ? alternatives[0] : .any(alternatives))
-        } while peek().map { $0 != UInt8(ascii: ")") && $0 != UInt8(ascii: "|") } == true
+        } while continuesIntersection(upTo: prefixes)
         return parts.count == 1 ? parts[0] : .all(parts)
+    }
+
+    /// Consumes an `AND` or `&&` that precedes the next part.
+    private mutating func continuesIntersection(upTo prefixes: String) -> Bool {
+        guard let byte = peek(), byte != UInt8(ascii: ")"), byte != UInt8(ascii: "|") else {
+            return false
+        }
+        guard followsRedis else { return true }
+        let start = offset
+        if !take("&&"), !take("&"), dropsAnd, byte | 0x20 == UInt8(ascii: "a") {
+            let word = term(at: offset)
+            // A star or an escape would continue the term.
+            let continues = text.dropFirst(offset + word.count).prefix(1).contains {
+                "*\\".utf8.contains($0)
+            }
+            if Self.isAnd(word), !continues { offset += word.count }
+        }
+        guard let next = peek(), prefixes.utf8.contains(next) else { return true }
+        offset = start
+        return false
+    }
+
+    private static func isAnd(_ word: [UInt8]) -> Bool {
+        word.lazy.map { $0 | 0x20 }.elementsEqual("and".utf8)
     }
 
     private mutating func operand() throws(SearchError) -> Query {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= SearchLimits.queryDepth else {
-            throw SearchError(
-                "the query is nested more than \(SearchLimits.queryDepth) levels deep")
-        }
-        if take("-") { return .not(dialect == 1 ? try intersection() : try operand()) }
+        guard depth <= SearchLimits.queryDepth else { throw .queryTooDeep }
+        if take("-") { return .not(dialect == 1 ? try intersection(upTo: "-~") : try operand()) }
         if take("~") {
             // An optional clause only affects scores.
-            _ = dialect == 1 ? try intersection() : try operand()
+            _ = dialect == 1 ? try intersection(upTo: "~") : try operand()
             return .all([])
         }
         let query = try clause()
@@ -124,7 +144,8 @@ struct QueryParser {
     }
 
     mutating func take(_ token: String) -> Bool {
-        guard peek() != nil, text[offset...].starts(with: token.utf8) else { return false }
+        guard let byte = peek(), byte == token.utf8.first, text[offset...].starts(with: token.utf8)
+        else { return false }
         offset += token.utf8.count
         return true
     }
@@ -136,24 +157,35 @@ struct QueryParser {
     /// Reads up to white space or punctuation. A backslash makes the next byte part of the word.
     mutating func word() -> [UInt8] {
         var word: [UInt8] = []
-        while offset < text.count, !text[offset].isSpace,
-            !"()[]{}|:,=<>!@".utf8.contains(text[offset])
-        {
-            if text[offset] == UInt8(ascii: "\\"), offset + 1 < text.count { offset += 1 }
-            word.append(text[offset])
+        var start = offset
+        while offset < text.count, !text[offset].endsWord {
+            if text[offset] == UInt8(ascii: "&"), followsRedis,
+                text[offset...].starts(with: "&&".utf8)
+            {
+                break
+            }
+            if text[offset] == UInt8(ascii: "\\"), offset + 1 < text.count {
+                word += text[start..<offset]
+                offset += 1
+                start = offset
+            }
             offset += 1
         }
+        word += text[start..<offset]
         return word
     }
 
+    /// The letters, digits and underscores at `start`. They are not consumed.
+    func term(at start: Int) -> [UInt8] { Array(text[start...].prefix { $0.isInTerm }) }
+
     /// The value of `$name`.
     mutating func parameter(_ name: [UInt8]) throws(SearchError) -> [UInt8] {
-        guard let value = parameters[ParameterName(bytes: name)] else {
+        guard let value = parameters.value(named: name.span) else {
             throw SearchError("No such parameter `\(name.excerpt)`")
         }
         substitutedByteCount += value.count
         guard text.count + substitutedByteCount <= SearchLimits.queryByteCount else {
-            throw Self.tooLong
+            throw .queryTooLong
         }
         return value
     }
@@ -163,7 +195,4 @@ struct QueryParser {
         return SearchError(
             "Syntax error at offset \(offset)\(near.isEmpty ? "" : " near \(near)"): \(reason)")
     }
-
-    private static let tooLong = SearchError(
-        "the query exceeds \(SearchLimits.queryByteCount >> 20) MiB")
 }

@@ -26,6 +26,9 @@ package struct SearchRequest: Sendable {
     package private(set) var dialect = 1
     /// Whether the reply has RESP2's shape in either protocol.
     package private(set) var isRESP2 = false
+    /// Whether a member that is null is returned as nil, instead of being omitted.
+    package var returnsNulls: Bool { level >= ApplyLevel.searchCompatibility }
+    private let level: UInt16
     private var unknownOrder: SearchError?
 
     /// The most bytes that parameters can add to the query. `words` are the arguments from the query on.
@@ -38,16 +41,19 @@ package struct SearchRequest: Sendable {
     /// - Parameters:
     ///   - words: The arguments, from the query on.
     ///   - definition: The index's.
+    ///   - level: The shard's apply level.
     ///   - distance: For the conditions on `GEO` fields.
     /// - Throws: What is wrong with the arguments, or which missing feature they need.
     package init(
-        words: [[UInt8]], for definition: IndexDefinition, distance: @escaping Coordinates.Distance
+        words: [[UInt8]], for definition: IndexDefinition, level: UInt16,
+        distance: @escaping Coordinates.Distance
     )
         throws(SearchError)
     {
+        self.level = level
         var reader = WordReader(words)
         let text = try reader.word(of: "the query")
-        var parameters: [(name: QueryParser.ParameterName, value: [UInt8])] = []
+        var parameters: [QueryParameters.Pair] = []
         var filters: [Query] = []
         var textOption: String?
         while !reader.isAtEnd {
@@ -67,7 +73,7 @@ package struct SearchRequest: Sendable {
             case "PARAMS":
                 var pairs = WordReader(try reader.list(of: option))
                 while !pairs.isAtEnd {
-                    let name = QueryParser.ParameterName(bytes: try pairs.word(of: option))
+                    let name = try pairs.word(of: option)
                     parameters.append((name, try pairs.word(of: "the last of PARAMS")))
                 }
             case "FILTER": filters.append(try Self.numericFilter(&reader, definition))
@@ -76,9 +82,7 @@ package struct SearchRequest: Sendable {
                 var circle: [[UInt8]] = []
                 for _ in 0..<4 { circle.append(try reader.word(of: option)) }
                 filters.append(try QueryParser.circle(circle, of: position, distance))
-            case "INKEYS":
-                filters.append(
-                    .keys(try reader.list(of: option).sorted { $0.lexicographicallyPrecedes($1) }))
+            case "INKEYS": filters.append(.keys(try reader.list(of: option)))
             // These can't change a result without full-text terms. Counts are always exact, and results never partial.
             case "VERBATIM", "NOSTOPWORDS", "INORDER", "WITHCOUNT", "WITHOUTCOUNT": break
             case "LANGUAGE", "EXPANDER", "SCORER", "SLOP": _ = try reader.word(of: option)
@@ -90,16 +94,20 @@ package struct SearchRequest: Sendable {
             default: throw SearchError("Unknown argument `\(word.excerpt)`")
             }
         }
-        var named = SortedMap<QueryParser.ParameterName, [UInt8]>()
-        for (name, value) in parameters.sorted(by: { $0.name < $1.name }) {
-            guard named[name] == nil else {
-                throw SearchError("Duplicate parameter `\(name.bytes.excerpt)`")
-            }
-            named[name] = value
+        let named = try QueryParameters(parameters)
+        if level >= ApplyLevel.searchCompatibility {
+            try QueryPrecheck.check(text.span, parameters: named)
         }
         var parser = QueryParser(
-            text, for: definition, dialect: dialect, parameters: named, distance: distance)
-        query = .all([try parser.query()] + filters)
+            text, for: definition, dialect: dialect, parameters: named, level: level,
+            distance: distance)
+        let condition = try parser.query()
+        // Sorting waits until the limits have been checked.
+        for (position, filter) in filters.enumerated() {
+            guard case .keys(let keys) = filter else { continue }
+            filters[position] = .keys(keys.sorted { $0.lexicographicallyPrecedes($1) })
+        }
+        query = .all([condition] + filters)
         // A vector query sorts by its distance, which is in no schema. Its own refusal says more.
         if let unknownOrder { throw unknownOrder }
         if let textOption { throw .needsText(textOption) }
@@ -128,6 +136,11 @@ package struct SearchRequest: Sendable {
         guard words.count + (columns?.count ?? 0) <= 3 * SearchLimits.fieldCount else {
             throw SearchError("RETURN may have \(3 * SearchLimits.fieldCount) arguments")
         }
+        if definition.isJSON, level >= ApplyLevel.pathFilters {
+            for word in words where word.first == UInt8(ascii: "$") {
+                do { try JSONPath.precheck(word.span) } catch { throw SearchError(error) }
+            }
+        }
         var (reader, found) = (WordReader(words), columns ?? [])
         if words.isEmpty { hasContent = false }
         while !reader.isAtEnd {
@@ -136,7 +149,9 @@ package struct SearchRequest: Sendable {
             let field = definition.field(named: name).map { definition.fields[$0] }
             var path = field?.path
             if definition.isJSON, path == nil, name.first == UInt8(ascii: "$") {
-                do { path = try JSONPath(parsing: name.span) } catch { throw SearchError(error) }
+                do { path = try JSONPath(parsing: name.span, level: level) } catch {
+                    throw SearchError(error)
+                }
             }
             guard !found.contains(where: { $0.label == label }) else { continue }
             found.append(Column(label: label, identifier: field?.identifier ?? name, path: path))

@@ -1,3 +1,4 @@
+import JSON
 import Primitives
 
 extension [UInt8] {
@@ -30,10 +31,6 @@ extension [UInt8] {
             }
         }
     }
-}
-
-extension Unicode.Scalar {
-    fileprivate var isOfUnicode15: Bool { properties.age.map { $0 <= (15, 0) } ?? false }
 }
 
 extension UInt8 {

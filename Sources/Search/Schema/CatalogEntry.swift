@@ -2,8 +2,9 @@ import Primitives
 
 /// What a name stands for in `FT.*` commands. Indexes and aliases share one namespace.
 ///
-/// Stored as a kind byte (1: index, 2: alias) and words, each behind its 32-bit length: the arguments of `FT.CREATE`, or the
-/// alias and its index.
+/// Stored as a kind byte and words, each behind its 32-bit length: the arguments of `FT.CREATE`, or the alias and its index.
+/// Kind 1 is an index, 2 an alias, and 3 an index whose paths need ``ApplyLevel/pathFilters``. The kind selects the level at which
+/// the words are parsed, so an upgrade never changes what an index contains.
 package enum CatalogEntry: Sendable {
     case index(IndexDefinition)
     case alias(name: [UInt8], index: [UInt8])
@@ -18,10 +19,16 @@ package enum CatalogEntry: Sendable {
     package var bytes: [UInt8] {
         let (kind, words): (UInt8, [[UInt8]]) =
             switch self {
-            case .index(let definition): (1, definition.words)
+            case .index(let definition):
+                (definition.minimumLevel > ApplyLevel.search ? 3 : 1, definition.words)
             case .alias(let name, let index): (2, [name, index])
             }
         return [kind] + [UInt8](sizedWords: words)
+    }
+
+    /// The apply level that a stored entry needs.
+    package static func minimumLevel(of bytes: Span<UInt8>) -> UInt16 {
+        !bytes.isEmpty && bytes[0] == 3 ? ApplyLevel.pathFilters : ApplyLevel.search
     }
 
     /// `nil` unless the bytes are those of an entry.
@@ -30,7 +37,11 @@ package enum CatalogEntry: Sendable {
             return nil
         }
         guard let words = [UInt8](copying: bytes.extracting(1...)).sizedWords else { return nil }
-        if bytes[0] == 1, let definition = try? IndexDefinition(words: words) {
+        let level = Self.minimumLevel(of: bytes)
+        if bytes[0] == 1 || bytes[0] == 3,
+            let definition = try? IndexDefinition(words: words, level: level),
+            definition.minimumLevel == level
+        {
             self = .index(definition)
         } else if bytes[0] == 2, words.count == 2 {
             self = .alias(name: words[0], index: words[1])

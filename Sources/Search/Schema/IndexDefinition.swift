@@ -1,3 +1,4 @@
+import JSON
 import Primitives
 
 /// What `FT.CREATE` has declared: the keys that an index covers, and their fields.
@@ -11,11 +12,18 @@ package final class IndexDefinition: Sendable {
     /// The options that only concern full-text search, for `FT.INFO`.
     package let textOptions: [String]
     package let score: Double
+    /// `nil` unless `STOPWORDS` replaces Redis's default list.
+    package let stopWords: [[UInt8]]?
 
     package var name: [UInt8] { words[0] }
 
+    /// The lowest apply level at which the words have this meaning.
+    package var minimumLevel: UInt16 {
+        fields.reduce(ApplyLevel.search) { max($0, $1.path?.minimumLevel ?? 0) }
+    }
+
     /// Parses the arguments of `FT.CREATE`. Stored definitions pass through here too, so it must never become stricter.
-    package init(words: [[UInt8]]) throws(SearchError) {
+    package init(words: [[UInt8]], level: UInt16) throws(SearchError) {
         guard words.reduce(0, { $0 + $1.count + 4 }) <= SearchLimits.definitionByteCount else {
             throw SearchError(
                 "the definition exceeds \(SearchLimits.definitionByteCount >> 10) KiB")
@@ -23,6 +31,7 @@ package final class IndexDefinition: Sendable {
         var reader = WordReader(words)
         _ = try reader.word(of: "the index's name")
         var (isJSON, prefixes, textOptions, score) = (false, [[UInt8]](), [String](), 1.0)
+        var stopWords: [[UInt8]]?
         while !reader.take("SCHEMA") {
             guard !reader.isAtEnd else { throw SearchError("the definition has no SCHEMA") }
             let option = reader.keyword
@@ -39,7 +48,7 @@ package final class IndexDefinition: Sendable {
                 textOptions.append(option)
             case "LANGUAGE", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD":
                 _ = try reader.word(of: option)
-            case "STOPWORDS": _ = try reader.list(of: option)
+            case "STOPWORDS": stopWords = try reader.list(of: option)
             // An index always equals a scan of its keys.
             case "SKIPINITIALSCAN": break
             case "FILTER", "TEMPORARY":
@@ -50,7 +59,8 @@ package final class IndexDefinition: Sendable {
         guard prefixes.count <= SearchLimits.prefixCount else {
             throw SearchError("an index may have \(SearchLimits.prefixCount) prefixes")
         }
-        fields = try Self.fields(reading: &reader, isJSON: isJSON)
+        fields = try Self.fields(reading: &reader, isJSON: isJSON, level: level)
+        self.stopWords = stopWords
         self.prefixes = prefixes.isEmpty ? [[]] : prefixes
         (self.words, self.isJSON, self.textOptions, self.score) = (
             words, isJSON, textOptions, score
@@ -58,15 +68,16 @@ package final class IndexDefinition: Sendable {
     }
 
     /// The definition after `FT.ALTER`, whose arguments after the index's name are `words`.
-    package func altered(by words: [[UInt8]]) throws(SearchError) -> IndexDefinition {
+    package func altered(by words: [[UInt8]], level: UInt16) throws(SearchError) -> IndexDefinition
+    {
         var reader = WordReader(words)
         let start = reader.take("SKIPINITIALSCAN") ? 3 : 2
         guard reader.take("SCHEMA"), reader.take("ADD") else {
             throw SearchError("FT.ALTER needs SCHEMA ADD")
         }
         // The words must be fields by themselves, not options of the present last field.
-        let added = try Self.fields(reading: &reader, isJSON: isJSON)
-        let altered = try IndexDefinition(words: self.words + words[start...])
+        let added = try Self.fields(reading: &reader, isJSON: isJSON, level: level)
+        let altered = try IndexDefinition(words: self.words + words[start...], level: level)
         guard altered.fields.dropFirst(fields.count).map(\.name) == added.map(\.name) else {
             throw SearchError("field '\(added[0].identifier.excerpt)' is named like an option")
         }
@@ -76,7 +87,8 @@ package final class IndexDefinition: Sendable {
     /// The position of the field that queries call `name`.
     package func field(named name: [UInt8]) -> Int? { fields.firstIndex { $0.name == name } }
 
-    private static func fields(reading reader: inout WordReader, isJSON: Bool) throws(SearchError)
+    private static func fields(reading reader: inout WordReader, isJSON: Bool, level: UInt16)
+        throws(SearchError)
         -> [IndexField]
     {
         var fields: [IndexField] = []
@@ -84,7 +96,7 @@ package final class IndexDefinition: Sendable {
             guard fields.count < SearchLimits.fieldCount else {
                 throw SearchError("an index may have \(SearchLimits.fieldCount) fields")
             }
-            let field = try IndexField(reading: &reader, isJSON: isJSON)
+            let field = try IndexField(reading: &reader, isJSON: isJSON, level: level)
             guard !fields.contains(where: { $0.name == field.name }) else {
                 throw SearchError("Duplicate field in schema - \(field.name.excerpt)")
             }
