@@ -140,7 +140,8 @@ extension CommandExecutor {
         else { return true }
         let ownership = KeyOwnership(
             request, row: row, at: context.slot, isInScript: true, on: machine, self)
-        return ownership.otherKeys.isEmpty && !ownership.usesAllKeys
+        // A pattern of `SORT` or a search index can need the home shard without naming a key.
+        return ownership.otherKeys.isEmpty && !ownership.lacksKeys && !ownership.usesAllKeys
     }
 }
 
