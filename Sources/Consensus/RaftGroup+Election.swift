@@ -301,7 +301,8 @@ extension RaftGroup {
         readFloor = log.lastIndex.next
         quorumCheckDue = now.boot.advanced(milliseconds: settings.electionMilliseconds)
         effects.append(.becameLeader(term))
-        _ = appendOwn(.noop, SharedBytes([]), now: now, into: &effects)
+        // See ``LogEntry/beginsForcedTerm``.
+        _ = appendOwn(.noop, SharedBytes(survivors.isEmpty ? [] : [1]), now: now, into: &effects)
         if !survivors.isEmpty {
             append(Configuration(voters: survivors), now: now, into: &effects)
             survivors = []

@@ -112,6 +112,10 @@ package struct LogEntry: Equatable, Sendable {
 
     /// What the entry counts for in limits: its payload, and 32 bytes for the rest.
     package var byteCount: Int { payload.count + 32 }
+
+    /// Whether it is the first entry of a leader that a forced recovery has elected: committed entries may be lost before it. Only
+    /// such a no-op has a payload, which older releases ignore.
+    package var beginsForcedTerm: Bool { kind == .noop && payload.count > 0 }
 }
 
 /// What a replica must not forget (Raft paper, figure 2): on disk before any message that relies on it is

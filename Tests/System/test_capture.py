@@ -14,6 +14,7 @@ from harness import MARTLET, wait_until
 from pipelines import leader_of
 
 SETTINGS = (proxies.SECRET, "cluster.shards=3", "cluster.shards-per-node=0")
+GAP = ("capture-gap", "k:")
 
 
 @pytest.fixture(scope="module")
@@ -48,9 +49,12 @@ def capture(client, *options, prefix="k:"):
 
 
 def events(client):
-    """The events without their numbers, which must be consecutive."""
-    entries = [fields for _, fields in client.xrange("events")]
-    assert [int(fields.pop("seq")) for fields in entries] == list(range(1, len(entries) + 1))
+    """The events without their numbers, which must be consecutive, and skip far ahead at a gap."""
+    entries, last = [fields for _, fields in client.xrange("events")], 0
+    for fields in entries:
+        number = int(fields.pop("seq"))
+        assert last + 1000 < number < 2**53 if fields["event"] == "capture-gap" else number == last + 1, (last, number, fields)
+        last = number
     return entries
 
 
@@ -190,6 +194,38 @@ def test_a_rule_needs_read_permission_for_its_whole_prefix(nodes, client):
     app.execute_command("STREAM.SET", "events", "GROUP", "capture", "ACKWAIT", 5)
 
 
+def test_a_rule_with_values_needs_the_commands_that_read_them(nodes, client):
+    def become(*rules):
+        client.execute_command("ACL", "SETUSER", "worker", "reset", "on", ">secret", "+@connection", "+@stream", *rules)
+        # The node of the change has it at once.
+        return client_of(nodes, username="worker", password="secret")
+
+    worker = become("~*")
+    with pytest.raises(redis.exceptions.NoPermissionError, match="VALUES"):
+        capture(worker, "VALUES", 100)
+    assert not client.exists("events")
+    capture(worker)
+    capture(client, "EVENTS", "x", "VALUES", 100)
+    capture(worker, "EVENTS", "x", "VALUES", 100, "GROUP", "g")
+    # These would inherit VALUES.
+    for options, prefix in ((), "other:"), (("EVENTS", "A"), "k:"):
+        with pytest.raises(redis.exceptions.NoPermissionError, match="VALUES"):
+            capture(worker, *options, prefix=prefix)
+    capture(worker, "VALUES", 0)
+
+    for command in "get", "hgetall", "lrange", "smembers", "zrange", "json.get":
+        with pytest.raises(redis.exceptions.NoPermissionError, match="VALUES"):
+            capture(become("~*", "+@read", f"-{command}"), "VALUES", 100)
+    with pytest.raises(redis.exceptions.NoPermissionError, match="VALUES"):
+        capture(become("~*", "(+@read ~other:*)"), "VALUES", 100)
+    capture(become("~*", "(+@read ~k:*)"), "VALUES", 100)
+
+    # A restored stream can have any rule.
+    for rules, is_allowed in (("~*",), False), (("%W~*", "~events", "+@read"), False), (("~*", "+@read"), True), (("~*", "+backup.read"), True):
+        become("+backup.write", *rules)
+        assert (client.execute_command("ACL", "DRYRUN", "worker", "BACKUP.WRITE", 0, "events", 0, "x") == "OK") == is_allowed, rules
+
+
 def test_full_memory_refuses_captured_writes_but_captures_deletions(client):
     capture(client, "VALUES", 100_000)
     client.hset("k:h", "large", "v" * 50_000)
@@ -263,7 +299,12 @@ def test_backup_recovery_and_export_of_a_capture_stream(nodes, client, tmp_path)
     flushed = datetime.datetime.now(datetime.UTC).isoformat()
     martlet("restore", tmp_path / "backup", connect(nodes))
     client.set("k:c", 1)
-    assert names(client) == [("set", "k:a"), ("set", "k:c")]
+    assert names(client) == [("set", "k:a"), GAP, ("set", "k:c")]
+    martlet("restore", tmp_path / "backup", connect(nodes), "--keep-existing")
+    assert names(client) == [("set", "k:a"), GAP, ("set", "k:c")]
+    used = int(client.xrevrange("events", count=1)[0][1]["seq"])
+    martlet("restore", tmp_path / "backup", connect(nodes), "--replace")
+    assert names(client) == [("set", "k:a"), GAP] and int(client.xrevrange("events", count=1)[0][1]["seq"]) > used
 
     data = [nodes.path / f"node-{number}/data" for number in (1, 2, 3)]
     wait_until(lambda: any(end > flushed for end in re.findall(r"recoverable from .* to (\S+)", martlet("recover", *data))), 30,
@@ -271,6 +312,33 @@ def test_backup_recovery_and_export_of_a_capture_stream(nodes, client, tmp_path)
     point = max(word for word in martlet("recover", *data).split() if word.endswith("/db0"))
     martlet("recover", *data, "--before-flush", point, "--out", tmp_path / "recovered")
     client.flushall()
-    martlet("restore", tmp_path / "recovered", connect(nodes))
+    client.set("k:missed", 1)
+    martlet("restore", tmp_path / "recovered", connect(nodes), "--keep-existing")
     client.set("k:d", 1)
-    assert names(client) == [("set", "k:a"), ("set", "k:b"), ("set", "k:d")]
+    assert names(client) == [("set", "k:a"), ("set", "k:b"), GAP, ("set", "k:d")]
+    assert "direct" in str(settings(client)["capture"])
+
+    client.flushall()
+    martlet("import", tmp_path / "dump.rdb", connect(nodes))
+    capture(client)
+    assert names(client) == [("set", "k:a"), GAP]
+
+
+@pytest.mark.parametrize("kept_count", [0, 1])
+def test_a_rule_reports_a_gap_if_a_dump_has_lost_the_last_number(nodes, client, kept_count):
+    capture(client)
+    client.set("k:a", 1)
+    client.execute_command("STREAM.SET", "events", "NOCAPTURE")
+    client.xtrim("events", kept_count, approximate=False)
+    with redis.Redis(**harness.options_of(nodes, 2)) as binary:
+        binary.restore("events", 0, binary.dump("events"), replace=True)
+    capture(client)
+    client.set("k:b", 1)
+    assert names(client) == [("set", "k:a")] * kept_count + [GAP, ("set", "k:b")]
+
+
+def test_an_ordinary_stream_begins_with_number_one(client):
+    client.xadd("events", {"event": "start"})
+    capture(client)
+    client.set("k:a", 1)
+    assert [fields.get("seq") for _, fields in client.xrange("events")] == [None, "1"]

@@ -31,6 +31,7 @@ def two_of_three():
     with cluster(3) as nodes:
         first = nodes.nodes[0]
         with client_of(nodes, 1) as client:
+            client.execute_command("STREAM.SET", "events", "CAPTURE", "key:")
             for number in range(COUNT):
                 client.set(f"key:{number}", number)
         wait_until(lambda: is_copied(first), 30, "all copies are complete")
@@ -59,6 +60,8 @@ def two_of_three():
             found = [client.get(f"key:{number}") for number in range(COUNT)]
             assert found == [str(number) for number in range(COUNT)], found
             assert client.incr("later") == 1
+            [(_, first_after), *_] = client.xrange("events")[COUNT:] or [(None, {})]
+            assert first_after.get("event") == "capture-gap" and int(first_after["seq"]) > COUNT + 1000, first_after
 
             with joined(nodes, 4) as fourth, joined(nodes, 5) as fifth:
                 for old, new in ((ids[1], fourth["id"]), (ids[2], fifth["id"])):

@@ -91,7 +91,8 @@ package enum BackupCommands {
             throw CommandError("NOPARTS the parts before this one are not here, or not any more")
         }
         if result == .written, isLast, place.type == .stream {
-            keyspace.detachRelay(of: keyspace.findStream(at: place))
+            keyspace.noteRestore(
+                of: keyspace.findStream(at: place), now: context.now, level: context.level)
         }
         // The next one must be greater than those that the backup's cluster has given out.
         context.shard.lastToken = max(context.shard.lastToken, keyspace.greatestToken(at: place))

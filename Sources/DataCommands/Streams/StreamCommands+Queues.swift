@@ -12,14 +12,24 @@ extension StreamCommands {
         {
             throw .relayedRuleInScript
         }
+        let present = place.isPresent ? keyspace[keyspace.findStream(at: place)].capture : nil
+        if settings.capture != present, let rights = ScriptRights.bytes(in: request[0]) {
+            try Rights(decoding: rights).check(setting: settings.capture)
+        }
         if place.isPresent, settings.hasOptions {
             let backlog = keyspace[keyspace.findStream(at: place)].backlogToSort(request, settings)
             try context.willSort(backlog)
         }
         if !place.isPresent { keyspace.addStream(request[1], at: &place) }
         let stream = keyspace.findStream(at: place)
-        if settings.capture != keyspace[stream].capture {
+        if settings.capture != present {
+            let hasGap =
+                context.level >= ApplyLevel.captureGaps && keyspace[stream].mayHaveLostSequence
             keyspace.setCapture(settings.capture, of: stream)
+            if hasGap {
+                keyspace.skipSequence(of: stream, now: context.now)
+                keyspace.appendGap(to: stream, now: context.now)
+            }
         }
         if settings.retention != keyspace[stream].retention {
             keyspace[stream].setRetention(settings.retention)

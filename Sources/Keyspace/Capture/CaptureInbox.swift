@@ -17,6 +17,16 @@ package struct CaptureInbox: Equatable, Sendable {
 
     init(id: UInt64, hasGap: Bool) { (self.id, self.hasGap) = (id, hasGap) }
 
+    /// The inbox of a restored stream, until its relay begins or ends in the same command.
+    static func restored(wasRelayed: Bool) -> Self {
+        var inbox = Self(id: 0, hasGap: true)
+        if !wasRelayed { inbox.revision = 0 }
+        return inbox
+    }
+
+    /// False only for a restored stream that received its events directly.
+    package var wasRelayed: Bool { revision > 0 }
+
     package func mark(of source: SlotID) -> UInt64 { marks[source] ?? 0 }
 
     package static func == (left: Self, right: Self) -> Bool { left.encoded == right.encoded }

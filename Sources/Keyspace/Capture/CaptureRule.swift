@@ -3,6 +3,8 @@ import Primitives
 /// What `STREAM.SET … CAPTURE` sets: which keyspace events a stream receives (docs/internals/capture.md).
 package struct CaptureRule: Equatable, Sendable {
     package static var largestValueByteLimit: Int { 16 << 20 }
+    /// The event that says that earlier ones may be missing, or undone. Its key is the prefix.
+    package static var gapEvent: StaticString { "capture-gap" }
 
     package var prefix: [UInt8]
     /// The raw value of an `EventClasses`.

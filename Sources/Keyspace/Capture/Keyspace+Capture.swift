@@ -92,6 +92,26 @@ extension Keyspace {
     {
         self[stream].appendEvent(event, now: now)
     }
+
+    // MARK: Gaps
+
+    /// Appends the event `capture-gap`, if the stream has a rule.
+    package mutating func appendGap(to stream: StreamPlace, now: Int64) {
+        guard let rule = self[stream].capture else { return }
+        let fields = fields(ofEvent: CaptureRule.gapEvent.bytes, key: rule.prefix.span, in: stream)
+        append(event: fields, to: stream, now: now)
+    }
+
+    /// Raises `seq` to the time in microseconds, above the numbers that a lost later state of the stream has used. A consumer
+    /// that drops repeated numbers would otherwise drop new events.
+    ///
+    /// The stream must have a rule, or have had one.
+    package mutating func skipSequence(of stream: StreamPlace, now: Int64) {
+        // This keeps it below 2^53, the limit of snapshots and of JavaScript.
+        let floor = min(max(0, now), 1 << 42) * 1000
+        let count = self[stream].parts.value.capturedCount
+        self[stream].parts.value.capturedCount = max(count, floor)
+    }
 }
 
 extension Stream {
@@ -101,6 +121,22 @@ extension Stream {
     /// Whether it has a rule, or some shard may still have its former one.
     package var isCapturing: Bool {
         !parts.isEmpty && (parts.value.capture != nil || parts.value.inbox?.isInstalled == false)
+    }
+
+    var hasCaptured: Bool { !parts.isEmpty && parts.value.capturedCount > 0 }
+
+    /// Whether it may be a capture stream from an RDB file or a `DUMP` payload, which keep the events but not the last `seq`.
+    package var mayHaveLostSequence: Bool {
+        guard capture == nil, !hasCaptured, addedCount > 0 else { return false }
+        guard let last = lastEntryID else { return true }
+        var names: [[UInt8]] = []
+        forEachEntry(in: last...last) { _, entry in
+            entry.forEachField { name, _ in
+                if names.count < 3 { names.append([UInt8](copying: name)) }
+            }
+            return false
+        }
+        return names == ["event", "key", "seq"].map { Array($0.utf8) }
     }
 
     /// Whether there will always be an ID for the next event. Commands keep that true of a capture stream.

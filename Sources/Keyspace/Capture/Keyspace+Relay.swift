@@ -26,10 +26,14 @@ extension Keyspace {
         setInbox(CaptureInbox(id: id, hasGap: self[stream].inbox != nil), of: stream)
     }
 
-    /// Disconnects a restored stream from the outboxes of its original. If it has a rule, its relay must then begin or end.
-    package mutating func detachRelay(of stream: StreamPlace) {
-        guard self[stream].inbox != nil else { return }
-        setInbox(self[stream].capture == nil ? nil : CaptureInbox(id: 0, hasGap: true), of: stream)
+    /// Disconnects a restored stream from its original's outboxes and `seq` numbers. If it has a rule, its relay must then begin or
+    /// end, which reports the gap.
+    package mutating func noteRestore(of stream: StreamPlace, now: Int64, level: UInt16) {
+        let (wasRelayed, hasRule) = (self[stream].inbox != nil, self[stream].capture != nil)
+        let reportsGaps = level >= ApplyLevel.captureGaps
+        if reportsGaps, hasRule || self[stream].hasCaptured { skipSequence(of: stream, now: now) }
+        guard wasRelayed || reportsGaps && hasRule else { return }
+        setInbox(hasRule ? .restored(wasRelayed: wasRelayed) : nil, of: stream)
     }
 
     /// Lets a restored stream receive its events directly, in a database that is on one shard.
@@ -41,11 +45,7 @@ extension Keyspace {
     /// Records that every shard has the rule. After a gap, the event `capture-gap` says that later writes are captured again.
     package mutating func noteInstalled(_ stream: StreamPlace, hasGap: Bool, now: Int64) {
         guard var inbox = self[stream].inbox else { preconditionFailure("a stream without inbox") }
-        if hasGap || inbox.hasGap, let rule = self[stream].capture {
-            let event: StaticString = "capture-gap"
-            let fields = fields(ofEvent: event.bytes, key: rule.prefix.span, in: stream)
-            append(event: fields, to: stream, now: now)
-        }
+        if hasGap || inbox.hasGap { appendGap(to: stream, now: now) }
         (inbox.isInstalled, inbox.hasGap) = (true, false)
         setInbox(inbox, of: stream)
     }

@@ -87,7 +87,7 @@ struct EntryApplier {
             }
             machine.requestInParts = RequestInParts()
             machine.subscriberCounts = SubscriberCounts()
-            machine.beginCaptureTerm(now: applying.entry.stamp)
+            machine.beginCaptureTerm(isForced: applying.entry.beginsForcedTerm, applying.context)
         case .configuration: break
         case .command where machine.kind == .directory:
             _ = machine.directory.apply(applying.entry.payload.array)

@@ -2,6 +2,7 @@ import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
+import RESP
 import Topology
 
 /// Connects a shard's keyspaces with its ``CaptureOutbox`` (docs/internals/capture.md).
@@ -66,8 +67,52 @@ extension StateMachine {
     }
 
     /// Numbers a new term's events by its clock, so that they pass every barrier that names a lost one.
-    package func beginCaptureTerm(now: Int64) {
+    ///
+    /// `isForced`: the term began with a forced recovery, which may have undone writes whose events consumers have read.
+    package func beginCaptureTerm(isForced: Bool, _ context: borrowing ExecutionContext) {
+        let (index, now) = (context.index, context.now)
         if !captureOutbox.isEmpty { captureOutbox.advance(to: now) }
+        guard isForced, kind == .shard, level >= ApplyLevel.captureGaps else { return }
+        mayHaveGarbage = true
+        for database in [DatabaseID.sharded] + numberedDatabases.indices.map({ .whole($0) }) {
+            withKeyspace(of: database) { keyspace in
+                let direct = keyspace.captures.items.filter { $0.queue == nil }.map(\.stream)
+                for key in direct + keyspace.captures.relayedStreams {
+                    let place = keyspace.locate(key.span, now: now)
+                    guard place.type == .stream else { continue }
+                    keyspace.version = UInt32(truncatingIfNeeded: index)
+                    keyspace.changes.areHeard = false
+                    let stream = keyspace.findStream(at: place)
+                    keyspace.skipSequence(of: stream, now: now)
+                    if keyspace[stream].inbox == nil { keyspace.appendGap(to: stream, now: now) }
+                }
+            }
+        }
+        // Relayed streams get the event from every recovered shard, their own included.
+        for queue in captureOutbox.queues.indices {
+            guard let prefix = captureOutbox.queues[queue].rule.rule?.prefix else { continue }
+            let fields = StreamFields(
+                event: CaptureRule.gapEvent.bytes, key: prefix.span, sequence: Span())
+            captureOutbox.append(.event(fields.encoded), to: queue, now: now)
+        }
+    }
+
+    /// Refuses a script's `STREAM.SET` if it would capture values that the user may not read.
+    @inline(never)
+    func checkCaptureAccess(
+        _ request: borrowing Request, by rights: Rights, _ context: borrowing ExecutionContext
+    ) throws(CommandError) {
+        guard context.level >= ApplyLevel.captureRights else { return }
+        let (key, now) = (request.copy(1), context.now)
+        var present: CaptureRule?
+        withKeyspace(of: context.database) { keyspace in
+            let place = keyspace.locate(key.span, now: now)
+            if place.type == .stream { present = keyspace[keyspace.findStream(at: place)].capture }
+        }
+        let settings = try? StreamSettings(parsing: request, StreamRetention(), capture: present) {
+            _ in nil
+        }
+        if let settings, settings.capture != present { try rights.check(setting: settings.capture) }
     }
 
     // MARK: Rules that need a relay
@@ -102,7 +147,8 @@ extension StateMachine {
             let stream = keyspace.findStream(at: place)
             if let rule = keyspace[stream].capture, keyspace[stream].inbox?.id ?? 0 == 0 {
                 if Self.relayingDatabases.contains(database),
-                    keyspace[stream].inbox != nil || separates(key, from: rule, in: database)
+                    keyspace[stream].inbox?.wasRelayed == true
+                        || separates(key, from: rule, in: database)
                 {
                     keyspace.beginRelay(to: stream, id: id)
                 } else if keyspace[stream].inbox != nil {
