@@ -53,6 +53,52 @@ import Testing
         }
     }
 
+    @Test(
+        "capturing values needs the permission to read them from feature version 16",
+        arguments: [ApplyLevel.captureRights - 1, ApplyLevel.captureRights], [0, 1])
+    func capturedValues(level: UInt16, node: Int) throws {
+        let users = try Operator(level: level)
+        try users.set("on >pw ~* +@stream +@transaction +eval")
+        let client = users.login(node)
+        func rule(_ key: String) -> [String] { ["STREAM.SET", key, "CAPTURE", "k", "VALUES", "9"] }
+        let call = "return redis.pcall(unpack(ARGV))"
+        let ways = [
+            [rule("a")], [["MULTI"], rule("b"), ["EXEC"]], [["EVAL", call, "0"] + rule("c")],
+        ]
+        for requests in ways {
+            let replies = users.rig.run(requests, on: client)
+            users.rig.advance(milliseconds: 100)
+            let all = replies + users.rig.take(client)
+            let end = level < ApplyLevel.captureRights ? "+OK\r\n" : "on its prefix\r\n"
+            expect(all.hasSuffix(end), "\(all)")
+        }
+    }
+
+    @Test(
+        "a script's write on the replica port gets READONLY from feature version 16",
+        arguments: [ApplyLevel.replicaScripts - 1, ApplyLevel.replicaScripts], [0, 1])
+    func replicaPort(level: UInt16, node: Int) throws {
+        let users = try Operator(level: level)
+        try users.set("on >pw ~a +@all")
+        let client = users.rig.connect(node, .replica)
+        func call(_ line: String...) -> [String] {
+            ["EVAL", "return redis.pcall(unpack(ARGV))", "0"] + line
+        }
+        func run(_ requests: [String]...) -> String {
+            let replies = users.rig.run(requests, on: client)
+            users.rig.advance(milliseconds: 100)
+            return replies + users.rig.take(client)
+        }
+        let refusal = level < ApplyLevel.replicaScripts ? "-ERR Write commands" : "-READONLY "
+        expect(run(call("INCR", "a")).hasPrefix(refusal))
+        expect(run(["AUTH", "app", "pw"]), equals: "+OK\r\n")
+        expect(run(call("INCR", "a")).hasPrefix(refusal))
+        expect(run(["MULTI"], call("INCR", "a"), ["EXEC"]).contains(refusal))
+        expect(run(call("GET", "a")), equals: "$-1\r\n")
+        expect(run(call("GET", "b")).hasPrefix("-ERR The user executing"))
+        expect(run(["MULTI"], call("GET", "b"), ["EXEC"]).contains("-ERR The user executing"))
+    }
+
     @Test("ONCE recognizes a restricted user's script that ran before the upgrade")
     func onceOfLevelNine() throws {
         let users = try Operator(level: ApplyLevel.users)

@@ -17,6 +17,10 @@ from sentinels import ADDRESS, agreed_master, connect, fields, live_replicas, re
 
 SMALL = ("cluster.shards=3",)
 FAILOVER = ("SENTINEL", "FAILOVER", "mymaster")
+LIBRARY = """#!lua name=writers
+local function write(keys) return redis.call('incr', keys[1]) end
+redis.register_function('plain', write)
+redis.register_function{function_name='declared', callback=write, flags={'no-writes'}}"""
 # As published by the Redis Sentinel 7.0 that replaced a hung master.
 FAILOVER_EVENTS = """\
 +sdown master mymaster {old}
@@ -126,6 +130,22 @@ def test_invalid_requests_end_the_connection(calm, data):
         assert client.reply().startswith(b"-ERR Protocol error") and client.is_closed(30)
 
 
+def compare_writing_scripts(ours: RawClient, theirs: RawClient) -> None:
+    write = "return redis.call('incr', KEYS[1])"
+    [sha] = {strings(client.run("SCRIPT", "LOAD", write))[0] for client in (ours, theirs)}
+    calls = [("EVAL", write), ("evalsha", sha), ("EVAL", "return redis.pcall('incr', KEYS[1]).err"), ("EVAL_RO", write),
+             ("EVAL", f"#!lua flags=no-writes\n{write}"), ("FCALL", "declared")]
+    # Redis refuses these when they are queued, and Martlet at EXEC.
+    flagged = [("EVAL", "#!lua\nreturn 1"), ("FCALL", "plain")]
+    for call in calls + flagged:
+        expected = theirs.run(*call, 1, "a")
+        assert ours.run(*call, 1, "a") == expected, call
+        assert [ours.run(*words) for words in (["MULTI"], [*call, 1, "a"], ["EXEC"])][-1] == b"*1\r\n" + expected, call
+    # With PUBLISH, the transaction is logged.
+    replies = [ours.run(*words) for words in (["MULTI"], ["PUBLISH", "a", "b"], ["EVAL", write, 1, "a"], ["EXEC"])]
+    assert replies[-1].startswith(b"*2\r\n:0\r\n-READONLY ")
+
+
 def test_the_replica_port_answers_like_a_redis_replica(calm):
     master = agreed_master(calm)
     with redis_sentinels(1, replicas=1) as sentinel, RawClient("127.0.0.1", live_replicas(sentinel)[0]) as theirs:
@@ -139,10 +159,11 @@ def test_the_replica_port_answers_like_a_redis_replica(calm):
             assert all(b"whole cluster" in ours.run(*words) for words in (("CLIENT", "PAUSE", 1), ("SCRIPT", "FLUSH")))
             port = str(ours.socket.getpeername()[1])
             assert strings(ours.run("CONFIG", "GET", "port"))[1] == port and f"tcp_port:{port}" in strings(ours.run("INFO"))
-            write = "redis.call('set', 'a', 1)"
-            for call in ("EVAL", write, 0), ("evalsha", strings(ours.run("SCRIPT", "LOAD", write))[0], 0):
-                assert b"Write commands are not allowed" in ours.run(*call)
-                assert b"Write commands are not allowed" in [ours.run(*words) for words in (["MULTI"], call, ["EXEC"])][-1]
+            with standalone(master) as writer, RawClient("127.0.0.1", int(strings(theirs.run("ROLE"))[2][1:])) as their_writer:
+                for client in writer, their_writer:
+                    assert strings(client.run("FUNCTION", "LOAD", "REPLACE", LIBRARY)) == ["writers"]
+            wait_until(lambda: b"writers" in theirs.run("FUNCTION", "LIST"), 30, "Redis's replica has the library")
+            compare_writing_scripts(ours, theirs)
             assert ours.run("EXISTS", "a") == b":0\r\n"
 
 

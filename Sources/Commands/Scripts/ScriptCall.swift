@@ -80,6 +80,8 @@ extension CommandError {
     fileprivate static let noScript = CommandError("NOSCRIPT No matching script. Please use EVAL.")
     fileprivate static let badKeyCount = CommandError("ERR Bad number of keys provided")
     package static let notBusy = CommandError("NOTBUSY No scripts in execution right now.")
+    package static let readOnlyReplica = CommandError(
+        "READONLY You can't write against a read only replica.")
     package static let noReplicas = CommandError("NOREPLICAS Not enough good replicas to write.")
     package static let outOfMemory = CommandError(
         "OOM command not allowed when used memory > 'maxmemory'.")

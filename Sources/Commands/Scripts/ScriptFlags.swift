@@ -7,7 +7,7 @@ package struct ScriptFlags: OptionSet, Sendable {
     static let allowOOM = ScriptFlags(rawValue: 1 << 1)
     static let noCluster = ScriptFlags(rawValue: 1 << 3)
     /// It has a first line with `#!`, or is a function. Of other scripts each command is judged when it comes.
-    static let areDeclared = ScriptFlags(rawValue: 1 << 7)
+    package static let areDeclared = ScriptFlags(rawValue: 1 << 7)
 
     /// By their bits, as `CLua.h` has them too.
     private static let allNames = [

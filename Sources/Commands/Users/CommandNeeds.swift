@@ -27,7 +27,7 @@ package struct CommandNeeds: Sendable {
         case writesAny
         /// It also reads its key, which holds the replies that it repeats.
         case once
-        /// With `CAPTURE`, it reads all keys with a prefix.
+        /// With `CAPTURE`, it reads all keys with a prefix. ``Rights/check(setting:)`` covers their values.
         case capture
         case publishes
         case subscribes

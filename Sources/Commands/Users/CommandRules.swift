@@ -35,6 +35,9 @@ struct CommandRules: Sendable {
             + rules.map { [UInt8(ascii: $0.isAllowing ? "+" : "-")] + $0.name }
     }
 
+    /// Whether a command is allowed whatever its arguments.
+    func allows(row: Int) -> Bool { isAllowed[row] }
+
     func allows(_ request: borrowing Request, row: Int) -> Bool {
         if isAllowed[row] { return true }
         for allowed in firstArguments where allowed.row == row && request.count > 1 {

@@ -1,3 +1,4 @@
+import Keyspace
 import Primitives
 import RESP
 
@@ -29,20 +30,64 @@ package final class Rights: Sendable {
     ///   - request: It may have too few arguments.
     ///   - row: Its command's, of ``CommandTable/rows``.
     ///   - work: Gets what it took to find out, as ``CommandReport/work`` counts; the same on all nodes.
+    ///   - level: The shard's, if a script asks.
     /// - Returns: `nil` when it is allowed.
-    package func denial(of request: borrowing Request, row: Int, work: inout Int) -> Denial? {
-        guard CommandNeeds.all[row].peculiarity != .free else { return nil }
+    package func denial(
+        of request: borrowing Request, row: Int, work: inout Int,
+        at level: UInt16 = ApplyLevel.newest
+    ) -> Denial? {
+        let peculiarity = CommandNeeds.all[row].peculiarity
+        guard peculiarity != .free else { return nil }
         var furthest = Denial(reason: .command, index: 0)
         for index in selectors.indices {
             work += 4
             guard let denial = selectors[index].denial(of: request, row: row, work: &work) else {
-                return nil
+                return peculiarity == .writesAny ? denialOfRestore(at: level) : nil
             }
             if (denial.reason, denial.index) > (furthest.reason, furthest.index) {
                 furthest = denial
             }
         }
         return furthest
+    }
+
+    /// Refuses a new or changed capture rule that would copy values which the user may not read.
+    package func check(setting rule: CaptureRule?) throws(CommandError) {
+        guard let rule, rule.valueByteLimit > 0,
+            !allows(reads: Self.valueReads, ofKeysBeginning: rule.prefix)
+        else { return }
+        throw CommandError(
+            "NOPERM a capture rule with VALUES needs permission for GET, HGETALL, LRANGE, SMEMBERS, ZRANGE and JSON.GET on its prefix"
+        )
+    }
+
+    /// A restored stream may have any capture rule, so the user must be able to read all values in some other way.
+    @inline(never)
+    private func denialOfRestore(at level: UInt16) -> Denial? {
+        let isAllowed =
+            level < ApplyLevel.captureRights
+            || allows(reads: Self.valueReads, ofKeysBeginning: [])
+            || allows(reads: Self.snapshotReads, ofKeysBeginning: [])
+        return isAllowed ? nil : Denial(reason: .key, index: 0)
+    }
+
+    private func allows(reads rows: [Int], ofKeysBeginning prefix: [UInt8]) -> Bool {
+        rows.allSatisfy { row in
+            selectors.contains {
+                $0.commands.allows(row: row) && $0.allows(.read, toKeysBeginning: prefix)
+            }
+        }
+    }
+
+    /// The rows of the commands that return what a ``CapturedValue`` has of each type.
+    private static let valueReads = rows(
+        named: ["get", "hgetall", "lrange", "smembers", "zrange", "json.get"])
+    private static let snapshotReads = rows(named: ["backup.read"])
+
+    private static func rows(named names: [String]) -> [Int] {
+        CommandTable.standard.rows.indices.filter {
+            names.contains(CommandTable.standard.rows[$0].fullName)
+        }
     }
 
     /// Whether one selector allows a command that reads, or deletes, any keys with these prefixes.
@@ -73,12 +118,15 @@ package final class Rights: Sendable {
     }
 }
 
-/// How a script or an `FT.*` command takes its user's rights along, to the shard's leader and into the log: replicas learn of a change of rights at
+/// How a script, an `FT.*` command or a capture rule takes its user's rights along, to the shard's leader and into the log: replicas learn of a change of rights at
 /// different points of that log, and must all allow the same.
 ///
 /// The request's first word is the command's name, a zero, and the rights. So all other words stay where they are. No client can
 /// send that: it is no command's name.
+///
+/// From ``ApplyLevel/replicaScripts`` on, a 1 follows the name of a script call that the replica port has made read-only.
 package enum ScriptRights {
+    package static var replicaPortMark: UInt8 { 1 }
     /// `FT.ALIASUPDATE` is the longest.
     private static let nameByteLimit = 14
 
@@ -101,10 +149,37 @@ package enum ScriptRights {
         return bytes
     }
 
-    /// How many bytes the command's name has, in a first word that has rights.
+    /// How many bytes the command's name has, in a first word that has rights, the ``replicaPortMark`` or a ``ScriptSeed``.
     package static func nameByteCount(in word: Span<UInt8>) -> Int? {
-        for index in 0..<min(word.count, nameByteLimit + 1) where word[index] == 0 { return index }
+        for index in 0..<min(word.count, nameByteLimit + 1) where word[index] <= ScriptSeed.mark {
+            return index
+        }
         return nil
     }
 
+    /// Where the rest of a first word begins, behind the name and a ``ScriptSeed``; `nil` if nothing follows those.
+    private static func rest(of word: Span<UInt8>) -> Int? {
+        guard let count = nameByteCount(in: word) else { return nil }
+        let start = word[count] == ScriptSeed.mark ? count + ScriptSeed.byteCount : count
+        return start < word.count ? start : nil
+    }
+
+    /// Where the rights begin in a first word that has some.
+    package static func start(in word: Span<UInt8>) -> Int? {
+        guard let count = rest(of: word) else { return nil }
+        guard word[count] == replicaPortMark else { return count + 1 }
+        return count + 1 < word.count ? count + 2 : nil
+    }
+
+    /// The rights of a first word, for ``Rights/init(decoding:)``.
+    package static func bytes(in word: Span<UInt8>) -> [UInt8]? {
+        guard let start = start(in: word) else { return nil }
+        return [UInt8](copying: word.extracting(start...))
+    }
+
+    /// Whether a first word has the ``replicaPortMark``.
+    package static func isOfReplicaPort(_ word: Span<UInt8>) -> Bool {
+        guard let count = rest(of: word) else { return false }
+        return word[count] == replicaPortMark
+    }
 }

@@ -40,7 +40,7 @@ extension LoopCore {
         }
         if services.executor.table.rows[found].mayRunScript,
             services.connections[index].isOnReplicaPort,
-            let bytes = ReplicaPort.readOnlyForm(of: request)
+            let bytes = ReplicaPort.readOnlyForm(of: request, at: services.cluster.directory.level)
         {
             var frame = RequestFrame()
             guard var readRow = services.executor.parseKept(bytes.span, into: &frame) else {
@@ -55,14 +55,16 @@ extension LoopCore {
             request, kind, for: requester, slot: hint, row: &row, now: now)
     }
 
-    /// Goes on with a request that is allowed. A script or a search takes its user's rights along; a queued one at `EXEC`.
+    /// Goes on with a request that is allowed. A script, a search or a capture rule takes its user's rights along; a queued one at `EXEC`.
     mutating func dispatchAllowed(
         _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
         guard services.executor.table.rows[row].carriesRights,
             !services.connections[requester.session].transaction.isOpen,
-            let rights = services.connections[requester.session].rights
+            let rights = services.connections[requester.session].rights,
+            services.executor.table.rows[row].needsRights(
+                request, at: services.cluster.directory.level)
         else { return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now) }
         let bytes = ScriptRights.adding(rights, to: request)
         var frame = RequestFrame()

@@ -22,8 +22,7 @@ enum ReplicaPort {
         }
         guard command.flags.contains(.write) || command.sessionCommand == .backupWrite
         else { return nil }
-        return services.refuse(
-            requester, CommandError("READONLY You can't write against a read only replica."))
+        return services.refuse(requester, .readOnlyReplica)
     }
 
     /// The advertised port, for a client that is connected to it.
@@ -33,14 +32,16 @@ enum ReplicaPort {
     }
 
     /// The `_RO` variant of a script call; `nil` for other requests. A replica runs a script until its first write.
-    static func readOnlyForm(of request: borrowing Request) -> [UInt8]? {
+    ///
+    /// The mark makes that write fail with `-READONLY`, on which clients look for the master again.
+    static func readOnlyForm(of request: borrowing Request, at level: UInt16) -> [UInt8]? {
         guard let command = CommandTable.standard.command(named: request[0]),
             case .script(.run) = command.body, !command.flags.contains(.readonly)
         else { return nil }
-        let name = command.name.uppercased()
+        var name = Array((command.name.uppercased() + "_RO").utf8)
+        if level >= ApplyLevel.replicaScripts { name.append(ScriptRights.replicaPortMark) }
         var bytes: [UInt8] = []
-        bytes.append(
-            request: [Array((name + "_RO").utf8)] + (1..<request.count).map { request.copy($0) })
+        bytes.append(request: [name] + (1..<request.count).map { request.copy($0) })
         return bytes
     }
 }

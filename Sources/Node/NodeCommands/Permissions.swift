@@ -99,7 +99,9 @@ enum Permissions {
                 } else {
                     made.append(denied: word, reply: reply)
                 }
-            } else if services.executor.table.rows[row].carriesRights {
+            } else if services.executor.table.rows[row].needsRights(
+                request, at: services.cluster.directory.level)
+            {
                 made.append(.command, ScriptRights.adding(rights, to: request).span)
             } else {
                 made.append(bulk: word)

@@ -87,8 +87,16 @@ package struct DispatchTable: Sendable {
         var drawsAtRandom = false
         /// Of an `FT.*` command.
         package var indexUse: IndexUse?
-        /// Whether a restricted user's request needs ``ScriptRights``.
-        package var carriesRights: Bool { mayRunScript || indexUse != nil && indexUse != .names }
+        /// Whether a restricted user's request may have ``ScriptRights``.
+        package var carriesRights: Bool {
+            mayRunScript || indexUse != nil && indexUse != .names || shardedUse == .streamSet
+        }
+
+        /// Whether this request of a restricted user needs them, in a cluster of this feature version.
+        package func needsRights(_ request: borrowing Request, at level: UInt16) -> Bool {
+            guard shardedUse == .streamSet else { return carriesRights }
+            return level >= ApplyLevel.captureRights && request.capturedPrefix != nil
+        }
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         package var onlyLoggedCount: Int16 = 0
 

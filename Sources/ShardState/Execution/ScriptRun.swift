@@ -12,6 +12,8 @@ package struct ScriptRun {
     package var mayWrite: Bool
     /// Whether it has seen a reply that only this replica has, which has made it read-only.
     var hasDiverged = false
+    /// Whether only the replica port keeps it from writing.
+    var isOfReplicaPort = false
     /// Until it has written: then it may go on, so that it doesn't stay half done.
     var lacksMemory: Bool
     /// Whether its reply is needed: this node has the client, or `ONCE` keeps it.
