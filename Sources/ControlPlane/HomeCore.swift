@@ -163,6 +163,7 @@ package struct HomeCore: ~Copyable {
         var foundingSettings = FoundingSettings(
             cluster: settings.cluster, addresses: settings.addresses)
         foundingSettings.foundsAlone = settings.foundsAlone
+        foundingSettings.mayHaveLostData = settings.mayHaveLostData
         if let folder = settings.dataDirectory { foundingSettings.dataDirectory = folder }
         founding = Founding(
             identity: known, settings: foundingSettings,

@@ -8,6 +8,8 @@ package struct HomeSettings: Sendable {
     package var cluster: ClusterSettings
     /// Whether a new node without seeds bootstraps a cluster of its own.
     package var foundsAlone = true
+    /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
+    package var mayHaveLostData = false
     /// The path of the node's data folder, for people; `nil` where there is none.
     package var dataDirectory: String?
     /// Where other machines reach this node.

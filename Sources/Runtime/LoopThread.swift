@@ -130,6 +130,7 @@ struct LoopThread: Sendable {
             cluster: configuration.settings.cluster, labels: configuration.settings.labels,
             addresses: listeners.advertised(configuration.advertised))
         settings.foundsAlone = configuration.foundsAlone
+        settings.mayHaveLostData = configuration.mayHaveLostData
         settings.dataDirectory = context.folder.path
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts

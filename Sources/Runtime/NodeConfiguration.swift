@@ -37,6 +37,8 @@ package struct NodeConfiguration: Sendable {
     package var declared = DeclaredMetadata()
     /// Whether a new node without seeds becomes a cluster of its own.
     package var foundsAlone = true
+    /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
+    package var mayHaveLostData = false
     /// See ``RaftSettings/promiseLimitMilliseconds``.
     var promiseLimitMilliseconds = Int.max
     /// If it is set, the limit of memory follows from it, whatever ``settings`` says.

@@ -20,10 +20,9 @@ extension Founding {
     mutating func advise(now: Instant, into effects: inout [FoundingEffect]) {
         if isUndecided { return report(10, Self.undecided.sentence, now: now, into: &effects) }
         if awaitsApproval(now: now) {
-            if let obstacle = existingCluster.obstacle {
-                return report(13, obstacle.sentence, now: now, into: &effects)
-            }
-            return report(12, Self.unapproved.sentence, now: now, into: &effects)
+            guard needsInit else { return }
+            let key: UInt8 = existingCluster.obstacle == nil ? 12 : 13
+            return report(key, missingApproval.sentence, now: now, into: &effects)
         }
         guard now.milliseconds(since: startedAt) >= settings.patienceMilliseconds,
             let problem = problem(now: now)
@@ -41,11 +40,21 @@ extension Founding {
         remedy:
             "Set cluster.seeds and cluster.secret, or cluster.standalone = true, and restart it.")
 
-    static let unapproved = Obstacle(
-        "this node has no data, and cluster.bootstrap is \"manual\"",
-        remedy:
-            "For a new cluster, run martlet cluster init. If the cluster already exists, check that the data volume is "
-            + "mounted, or list its other nodes in cluster.seeds and restart this node.")
+    static let probing = Obstacle("checking for an existing cluster")
+
+    /// What the node waits for while ``awaitsApproval(now:)``.
+    var missingApproval: Obstacle {
+        if let obstacle = existingCluster.obstacle { return obstacle }
+        guard needsInit else { return Self.probing }
+        let cause =
+            settings.cluster.isBootstrapManual
+            ? "cluster.bootstrap is \"manual\"" : "members of an existing cluster have contacted it"
+        return Obstacle(
+            "this node has no data, and \(cause)",
+            remedy:
+                "For a new cluster, run martlet cluster init. If the cluster already exists, check that the data volume is "
+                + "mounted, or list its other nodes in cluster.seeds and restart this node.")
+    }
 
     func problem(now: Instant) -> (key: UInt8, text: String)? {
         if let other = contacts.first(where: {

@@ -162,7 +162,7 @@ extension Founding {
         -> Obstacle?
     {
         guard membership != nil else {
-            if awaitsApproval(now: now) { return existingCluster.obstacle ?? Self.unapproved }
+            if awaitsApproval(now: now) { return missingApproval }
             return isUndecided
                 ? Self.undecided : Obstacle(problem(now: now)?.text ?? "contacting the other nodes")
         }

@@ -192,10 +192,7 @@ package struct Founding: Sendable {
                 ? Self.undecided.sentence : problem(now: now)?.text ?? "contacting the other nodes"
         }
         if let obstacle = existingCluster.obstacle { return obstacle.sentence }
-        // Members ask their seeds once a second.
-        if settings.cluster.isBootstrapManual, isYoung(now: now) {
-            return "checking for an existing cluster"
-        }
+        if isProbing { return Self.probing.text }
         approvedDigest = set.digest
         return nil
     }
@@ -246,8 +243,7 @@ package struct Founding: Sendable {
 
     /// Asks the nodes that list this one as a seed, and are not its own seeds, whether they have a cluster.
     private mutating func probeAskers(now: Instant, into effects: inout [FoundingEffect]) {
-        existingCluster.expire(now: now)
-        let nonce = existingCluster.questionNonce(using: &generator)
+        let nonce = existingCluster.beginRound(now: now, using: &generator)
         let question = FoundingMessage.Question(
             nonce: nonce, sender: node, name: settings.cluster.name, joining: nil,
             addresses: settings.addresses)
@@ -391,14 +387,23 @@ package struct Founding: Sendable {
 
     /// One seed's promise carries the approval to the others.
     private func isApproved(_ set: FoundingSet) -> Bool {
-        !settings.cluster.isBootstrapManual || approvedDigest == set.digest
+        guard !isProbing, existingCluster.obstacle == nil else { return false }
+        return !needsInit || approvedDigest == set.digest
             || contacts.contains { $0.answer?.promise == set.digest }
     }
 
-    /// Whether only `martlet cluster init` is missing.
+    /// Whether members of an existing cluster may still turn up.
+    private var isProbing: Bool {
+        (settings.mayHaveLostData || settings.cluster.isBootstrapManual)
+            && !existingCluster.isComplete
+    }
+
+    /// Whether a bootstrap takes `martlet cluster init`.
+    var needsInit: Bool { settings.cluster.isBootstrapManual || existingCluster.hasFoundCluster }
+
+    /// Whether only the ``ExistingClusterProbe`` or `martlet cluster init` delays the bootstrap.
     func awaitsApproval(now: Instant) -> Bool {
-        guard settings.cluster.isBootstrapManual, identity.phase == .fresh,
-            let set = agreedSet(now: now)
+        guard isProbing || needsInit, identity.phase == .fresh, let set = agreedSet(now: now)
         else { return false }
         return !isApproved(set)
     }

@@ -5,6 +5,8 @@ package struct FoundingSettings: Equatable, Sendable {
     package var cluster: ClusterSettings
     /// Whether a new node without seeds bootstraps a cluster of its own.
     package var foundsAlone = true
+    /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
+    package var mayHaveLostData = false
     /// The path of the node's data folder, for people.
     package var dataDirectory = "its data directory"
     /// This node's.

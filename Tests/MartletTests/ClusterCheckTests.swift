@@ -93,8 +93,8 @@ import Testing
         for (report, cause) in causes {
             expect(verdict(on: report), equals: .passed)
             expect(
-                ClusterCheck.caveats(in: report),
-                equals: ["stopping a node can make shard 1 unavailable: \(cause)"])
+                ClusterCheck.caveat(in: report),
+                equals: "stopping a node can make shard 1 unavailable: \(cause)")
         }
     }
 }

@@ -37,12 +37,11 @@ def test_a_grown_cluster_passes_only_once_it_survives_a_stop() -> None:
         client.config_set("cluster-balance", "yes")
         warnings = warnings_once_passed(nodes)
         assert voter_counts(nodes) == [3, 3, 3]
-        assert "cluster.seeds" in warnings and "unavailable" not in warnings
+        assert not warnings
 
 
 def test_a_cluster_that_is_too_small_passes_with_a_warning() -> None:
     with harness.cluster(1, SETTINGS) as nodes:
-        warnings = warnings_once_passed(nodes)
-        assert "fewer than three nodes" in warnings and "cluster.seeds" not in warnings
+        assert "fewer than three nodes" in warnings_once_passed(nodes)
         nodes.local("add")
         assert "fewer than three nodes" in warnings_once_passed(nodes)

@@ -158,15 +158,13 @@ def emptied_founder() -> None:
                         f"127.0.0.1:{others[0].admin_port}"], check=True, timeout=180, capture_output=True)
         first.empty()
         first.start(f"--cluster.secret={SECRET}")
-        text = first.wait_unready("there are other clusters")
-        assert first.run("GET", "who").startswith(b"-CLUSTERDOWN ")
+        text = first.wait_unready("lists it as a seed of existing cluster")
+        assert first.run("SET", "who", "two").startswith(b"-LOADING ")
         for server in others:
-            wait_until(lambda server=server: f"{first.peer} has another cluster" in server.warnings(), 30,
-                       lambda server=server: f"{server.host} names the empty one: {server.warnings()}")
             assert server.run("GET", "who") == b"$3\r\none\r\n", server.missing()
-        named = [server for server in others if f"with {server.peer} in cluster.seeds" in text]
+        named = [server for server in others if f"add {server.peer} to cluster.seeds" in text]
         assert len(named) == 1, text
-        first.empty()
+        first.stop()
         first.start(*flags(named))
         first.wait_ready()
         assert first.run("GET", "who") == b"$3\r\none\r\n"

@@ -1,9 +1,9 @@
-"""cluster.bootstrap = "manual" and `martlet cluster init`."""
+"""`martlet cluster init`, and the empty nodes that wait for it."""
 import subprocess
 
 import pytest
 
-from harness import MARTLET
+from harness import MARTLET, wait_until
 from test_founding import SECRET, Server, flags, servers
 
 MANUAL = "--cluster.bootstrap=manual"
@@ -68,4 +68,21 @@ def test_init_is_refused_while_old_peers_contact_the_node() -> None:
         first.wait_unready(f"{second.peer} lists it as a seed of existing cluster")
         assert f"add {second.peer} to cluster.seeds" in init(first, "--timeout=0").stderr
         second.process.kill()
+        assert "bootstrapped cluster" in init(first).stdout
+
+
+def test_an_emptied_first_node_needs_init_once_an_old_peer_has_contacted_it() -> None:
+    with servers(2) as (first, second):
+        first.start(f"--cluster.secret={SECRET}")
+        second.start(*flags([first]))
+        second.wait_ready()
+        first.process.kill()
+        first.empty()
+        first.start(f"--cluster.secret={SECRET}")
+        text = wait_until(lambda: "cluster.seeds" in (text := first.missing() or "") and text, 30, "the node has met its old peer")
+        assert f"{second.peer} lists it as a seed of existing cluster" in text
+        assert first.run("SET", "key", "1").startswith(b"-LOADING ")
+        second.process.kill()
+        first.wait_unready("members of an existing cluster have contacted it")
+        assert first.run("SET", "key", "1").startswith(b"-LOADING ")
         assert "bootstrapped cluster" in init(first).stdout

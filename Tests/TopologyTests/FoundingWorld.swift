@@ -17,6 +17,7 @@ struct FoundingWorld {
         var plainDatabaseZero = DatabaseID.whole(0)
         /// Whether it founds a cluster of its own when it has no seeds.
         var foundsAlone = true
+        var mayHaveLostData = false
         /// Where it says that others reach it, if that is wrong.
         var claimedAddress: Address?
         /// The identity file.
@@ -226,6 +227,7 @@ struct FoundingWorld {
                 peer: machines[index].claimedAddress ?? address, cluster: address, plain: address,
                 admin: address))
         settings.foundsAlone = machines[index].foundsAlone
+        settings.mayHaveLostData = machines[index].mayHaveLostData
         settings.cluster.plainDatabaseZero = machines[index].plainDatabaseZero
         let identity: NodeIdentity
         if let file = machines[index].file,

@@ -133,6 +133,36 @@ import Topology
         expect((0..<3).allSatisfy { world.standing($0) == .serves && world.warnings($0) == [] })
     }
 
+    @Test(
+        "aren't bootstrapped by an emptied first node that members have contacted",
+        arguments: [false, true])
+    func probedFounder(isOwnSeed: Bool) {
+        var world = Self.grown(seed: 14)
+        world.wipe(0, downMilliseconds: 0)
+        world.adjust(0) {
+            $0.mayHaveLostData = true
+            $0.seeds = isOwnSeed ? [$0.address] : []
+        }
+        world.run(milliseconds: 5000)
+        expect(world.obstacle(0)?.text.contains("a seed of existing cluster"), equals: true)
+        for index in 1...2 { world.crash(index, downMilliseconds: 3_600_000) }
+        world.run(milliseconds: 10_000)
+        expect(world.obstacle(0)?.remedy?.contains("martlet cluster init"), equals: true)
+        expect(world.members[0] == nil && world.violations.isEmpty)
+    }
+
+    @Test("are bootstrapped after a short probe if no member turns up", arguments: [1, 3])
+    func probedSeeds(count: Int) {
+        var world = FoundingWorld(
+            seedCount: count, extraCount: 1, seed: 15, maxStartMilliseconds: 1)
+        for index in 0...count { world.adjust(index) { $0.mayHaveLostData = true } }
+        world.run(milliseconds: 2000)
+        expect(world.obstacle(0)?.text, equals: "checking for an existing cluster")
+        world.run(milliseconds: 2500)
+        expect(world.members[..<count].allSatisfy { $0 != nil })
+        expect(world.machines[0].problems.isEmpty && world.violations.isEmpty)
+    }
+
     @Test("yield to one that has grown and shrunk again") func movedFounder() {
         var world = Self.grown(seed: 11)
         for index in [0, 2] { world.remove(index) }

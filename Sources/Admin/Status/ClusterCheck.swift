@@ -40,15 +40,8 @@ package struct ClusterCheck {
         return milliseconds < Self.limitMilliseconds ? .undecided : .failed(lagging)
     }
 
-    /// The risks of stopping a node that remain after the check has passed, because waiting would not end them.
-    package static func caveats(in report: StatusReport) -> [String] {
-        // Nodes don't report their seeds, so the remedy can't be verified.
-        let hasGrownFromOne = report.cluster.founders == 1 && report.nodes.count > 1
-        let seeds =
-            "this cluster grew from one node. Unless that node has the others in cluster.seeds, or cluster.bootstrap = "
-            + "\"manual\", it bootstraps an empty cluster and accepts writes if it loses its data directory"
-        return [FaultTolerance(report).limit, hasGrownFromOne ? seeds : nil].compactMap(\.self)
-    }
+    /// The risk of stopping a node that remains after the check has passed, because waiting would not end it.
+    package static func caveat(in report: StatusReport) -> String? { FaultTolerance(report).limit }
 
     private func isCurrent(
         _ replica: StatusReport.Replica, in group: StatusReport.Shard, after milliseconds: Int

@@ -53,7 +53,7 @@ struct HealthCommand: ParsableCommand {
         while true {
             switch check.verdict(on: report, after: milliseconds) {
             case .passed:
-                for caveat in ClusterCheck.caveats(in: report) {
+                if let caveat = ClusterCheck.caveat(in: report) {
                     Console.error("martlet: warning: \(caveat.escapedForTerminal)")
                 }
                 return

@@ -14,6 +14,8 @@ struct LocalCluster {
     let folder: String
     private(set) var state: LocalState
     private let lock: FolderLock?
+    /// Whether this command has generated the secret.
+    private var hasNewSecret = false
 
     static let readySeconds: Double = 30
     private static let stopSeconds: Double = 15
@@ -52,6 +54,7 @@ struct LocalCluster {
         }
         lock = try FolderLock(path + "/local.lock")
         try writeSecret()
+        hasNewSecret = true
         for node in state.nodes { try layOut(node.number, seeds: state.nodes) }
         try save()
     }
@@ -255,7 +258,8 @@ struct LocalCluster {
             flags.append("--limits.max-memory=\(byteText(limit))")
         }
         state.nodes[number - 1].pid = try NodeProcess.spawn(
-            NodeProcess.thisProgram(), ["serve", "--config", path] + flags,
+            NodeProcess.thisProgram(),
+            ["serve", "--config", path] + (hasNewSecret ? ["--new-secret"] : []) + flags,
             log: logPath(number))
         try save()
     }

@@ -43,6 +43,10 @@ struct ServeCommand: ParsableCommand {
     @Flag(help: "Bootstrap a single-node cluster only if cluster.standalone is set.")
     var service = false
 
+    /// `martlet local start` has just generated `cluster.secret`, so no existing cluster has it.
+    @Flag(help: .private)
+    var newSecret = false
+
     @Argument(
         parsing: .allUnrecognized,
         help: ArgumentHelp("Settings as flags: --KEY VALUE or --KEY=VALUE.", valueName: "setting"))
@@ -87,7 +91,8 @@ struct ServeCommand: ParsableCommand {
         let writer = try LogWriter(path: loaded.logFile)
         defer { writer.flush() }
         try NodeServer(
-            settings: loaded, access: configuration.access, writer: writer, foundsAlone: foundsAlone
+            settings: loaded, access: configuration.access, writer: writer,
+            foundsAlone: foundsAlone, mayHaveLostData: loaded.secret != nil && !newSecret
         )
         .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
     }
@@ -111,13 +116,19 @@ private struct NodeServer {
     let access: SocketOnlyAccess
     /// Whether a new node without seeds becomes a cluster of its own.
     let foundsAlone: Bool
+    /// False if the node can't have had peers: they need its secret.
+    let mayHaveLostData: Bool
     let logger: Logger
     let startedAt = SystemClock.now()
 
-    init(settings: NodeSettings, access: SocketOnlyAccess, writer: LogWriter, foundsAlone: Bool) {
+    init(
+        settings: NodeSettings, access: SocketOnlyAccess, writer: LogWriter, foundsAlone: Bool,
+        mayHaveLostData: Bool
+    ) {
         self.settings = settings
         self.access = access
         self.foundsAlone = foundsAlone
+        self.mayHaveLostData = mayHaveLostData
         logger = Logger(label: "martlet") { _ in
             LineLogHandler(
                 level: Logger.Level(settings.logLevel), format: settings.logFormat,
@@ -165,6 +176,7 @@ private struct NodeServer {
                 configuration.saveRDB = { saver.run(node: $0, redisVersion: $1, over: $2) }
             }
             configuration.foundsAlone = foundsAlone
+            configuration.mayHaveLostData = mayHaveLostData
             runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {
             throw failure(ProcessStatus(error), error.description)
