@@ -11,6 +11,11 @@ import Testing
         CommandTable.standard[$0].name
     }
 
+    @Test("no command needs a higher feature version than the fast paths check") func levels() {
+        let highest = CommandTable.standard.rows.map(\.level).max()
+        expect(highest, equals: ApplyLevel.newestCommand)
+    }
+
     @Test("every command is found in any case, and nothing else is") func find() {
         let table = CommandTable.standard
         for (index, name) in Self.names.enumerated() {

@@ -139,7 +139,7 @@ def fill_level_15(client):
     client.execute_command("SELECT", 0)
 
 
-def check_level_15(client):
+def check_level_15(client, is_restored=False):
     """Checks the data of `fill_level_15`, and that its index, rule and queue still work. This consumes the queue."""
     client.execute_command("SELECT", 5)
     for count in (3, 3000):
@@ -149,7 +149,8 @@ def check_level_15(client):
     assert re.findall(r"document:\d+", str(found)) == ["document:3"], found
     assert client.execute_command("SPEXPIRETIME", "members", "MEMBERS", 2, "lasting", "expiring") == [-1, LATER]
     client.set("watched:2", "value")
-    assert [fields["key"] for _, fields in client.xrange("captured")] == ["watched:1", "watched:2"]
+    gap = ["watched:"] if is_restored else []
+    assert [fields["key"] for _, fields in client.xrange("captured")] == ["watched:1", *gap, "watched:2"]
     # Without FAIR, the entry of b would come last.
     for tenant in "baa":
         [(_, [(_, fields)])] = client.xreadgroup("w", "worker", {"fair": ">"}, count=1)

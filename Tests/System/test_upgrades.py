@@ -17,7 +17,7 @@ from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIP
                       contents, fill, fill_level_15, program_of, server)
 
 # The apply level of this release.
-LEVEL = 15
+LEVEL = 16
 
 suite = Suite("upgrades")
 
@@ -48,14 +48,20 @@ def data_folder(release):
                 check_level_15(client)
 
 
-@suite.test_each(*(release for release, level in RELEASES.items() if level == LEVEL))
+@suite.test_each(list(RELEASES)[-1])
 def downgrade(release):
-    """it opens a data directory that this release has written, because their feature versions are equal"""
+    """it opens a data directory that this release has written while hold-level was on"""
     old = program_of(release)
     with folder() as place:
-        with server(MARTLET, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
+        with server(old, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
+            wait_until(lambda: client.module_list(), 20, "the node has the release's feature version")
+            client.config_set("hold-level", "yes")
+        with server(MARTLET, place / "data", *SNAPSHOT_OPTIONS) as (client, address):
             fill_level_15(client)
-            fill(client, LEVEL)
+            # From feature version 16 on, this would add the event capture-gap.
+            for words in ["backup", "--out", place / "backup"], ["restore", place / "backup", "--replace", "--match", "captured"]:
+                subprocess.run([MARTLET, *words, "--connect", address], check=True, capture_output=True, timeout=120)
+            fill(client, RELEASES[release])
             expected = contents(client)
         with server(old, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
             assert not difference(contents(client), expected)
@@ -72,7 +78,7 @@ def backup(release):
                            capture_output=True, timeout=120)
             assert not difference(contents(client), expected)
             if RELEASES[release] >= 15:
-                check_level_15(client)
+                check_level_15(client, is_restored=True)
 
 
 @suite.test_each(*WITH_SCRIPT_LOG)

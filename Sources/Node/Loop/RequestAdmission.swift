@@ -71,7 +71,7 @@ extension RequestAdmission {
     /// The same for a whole run, whatever its commands.
     @inline(always)
     static func allowsRun(_ session: SessionIndex, _ services: inout LoopServices) -> Bool {
-        allowsFastPath(session, level: ApplyLevel.newest, &services)
+        allowsFastPath(session, level: ApplyLevel.newestCommand, &services)
             && services.connections[session].muting.isIdle
     }
 }
