@@ -111,6 +111,32 @@ package enum ApplyLevel {
     package static let json: UInt16 = 15
     /// Search indexes: the `FT.*` commands, and their definitions in snapshots.
     package static let search: UInt16 = 15
+    /// A capture stream that returns to an earlier state skips `seq` ahead, and gets the event `capture-gap`.
+    package static let captureGaps: UInt16 = 16
+    /// A capture rule with `VALUES` needs the permissions to read those values, so `STREAM.SET` carries its user's.
+    package static let captureRights: UInt16 = 16
+    /// A script call says whether it came through the replica port, where its writes get `-READONLY`.
+    package static let replicaScripts: UInt16 = 16
+    /// Event loops announce waiting subscription changes to all replicas, and a leader without leases dates them by that.
+    package static let announcedChanges: UInt16 = 16
+    /// Shards exchange their last fencing tokens before a move's window advances.
+    package static let windowHandover: UInt16 = 16
+    /// Eviction spares lent and borrowed keys.
+    package static let loanedKeysStay: UInt16 = 16
+    /// Loan steps mark the feeds, so that a spread key's notifications arrive in order.
+    package static let orderedEvents: UInt16 = 16
+    /// A script on spread keys carries the seed of its random numbers.
+    package static let scriptSeeds: UInt16 = 16
+    /// The home shard borrows the keys that `SORT` reads through a pattern within its key's hash slot.
+    package static let borrowedSortKeys: UInt16 = 16
+    /// Searches follow Redis in dialect 1's negations, `AND`, escapes in tag parameters, null members and the order of `FT.INFO`.
+    package static let searchCompatibility: UInt16 = 16
+    /// Paths have `=~`, `!=` holds for a missing value, and limits are checked before the work that they bound.
+    package static let pathFilters: UInt16 = 16
+    /// A read of a stream needs no custody of its dead letters, which a read-only script could not declare.
+    package static let streamReadsAlone: UInt16 = 16
+    /// The highest of any client command. From here on, the fast paths need no check of a command's level.
+    package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.
     package static let newest: UInt16 = 16
 }

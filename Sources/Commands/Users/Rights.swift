@@ -30,19 +30,14 @@ package final class Rights: Sendable {
     ///   - request: It may have too few arguments.
     ///   - row: Its command's, of ``CommandTable/rows``.
     ///   - work: Gets what it took to find out, as ``CommandReport/work`` counts; the same on all nodes.
-    ///   - level: The shard's, if a script asks.
     /// - Returns: `nil` when it is allowed.
-    package func denial(
-        of request: borrowing Request, row: Int, work: inout Int,
-        at level: UInt16 = ApplyLevel.newest
-    ) -> Denial? {
-        let peculiarity = CommandNeeds.all[row].peculiarity
-        guard peculiarity != .free else { return nil }
+    package func denial(of request: borrowing Request, row: Int, work: inout Int) -> Denial? {
+        guard CommandNeeds.all[row].peculiarity != .free else { return nil }
         var furthest = Denial(reason: .command, index: 0)
         for index in selectors.indices {
             work += 4
             guard let denial = selectors[index].denial(of: request, row: row, work: &work) else {
-                return peculiarity == .writesAny ? denialOfRestore(at: level) : nil
+                return nil
             }
             if (denial.reason, denial.index) > (furthest.reason, furthest.index) {
                 furthest = denial
@@ -54,25 +49,15 @@ package final class Rights: Sendable {
     /// Refuses a new or changed capture rule that would copy values which the user may not read.
     package func check(setting rule: CaptureRule?) throws(CommandError) {
         guard let rule, rule.valueByteLimit > 0,
-            !allows(reads: Self.valueReads, ofKeysBeginning: rule.prefix)
+            !allowsValueReads(ofKeysBeginning: rule.prefix)
         else { return }
         throw CommandError(
             "NOPERM a capture rule with VALUES needs permission for GET, HGETALL, LRANGE, SMEMBERS, ZRANGE and JSON.GET on its prefix"
         )
     }
 
-    /// A restored stream may have any capture rule, so the user must be able to read all values in some other way.
-    @inline(never)
-    private func denialOfRestore(at level: UInt16) -> Denial? {
-        let isAllowed =
-            level < ApplyLevel.captureRights
-            || allows(reads: Self.valueReads, ofKeysBeginning: [])
-            || allows(reads: Self.snapshotReads, ofKeysBeginning: [])
-        return isAllowed ? nil : Denial(reason: .key, index: 0)
-    }
-
-    private func allows(reads rows: [Int], ofKeysBeginning prefix: [UInt8]) -> Bool {
-        rows.allSatisfy { row in
+    private func allowsValueReads(ofKeysBeginning prefix: [UInt8]) -> Bool {
+        Self.valueReads.allSatisfy { row in
             selectors.contains {
                 $0.commands.allows(row: row) && $0.allows(.read, toKeysBeginning: prefix)
             }
@@ -82,7 +67,6 @@ package final class Rights: Sendable {
     /// The rows of the commands that return what a ``CapturedValue`` has of each type.
     private static let valueReads = rows(
         named: ["get", "hgetall", "lrange", "smembers", "zrange", "json.get"])
-    private static let snapshotReads = rows(named: ["backup.read"])
 
     private static func rows(named names: [String]) -> [Int] {
         CommandTable.standard.rows.indices.filter {

@@ -51,7 +51,7 @@ struct ServeConfiguration: Sendable {
             [settings.dataDirectory] + (former == settings.dataDirectory ? [] : [former])
         let base = former.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath
         let parts = "\(base)/\(former)".split(separator: "/").filter { $0 != "." }
-        // A backup job goes on copying a file that Redis has left, so `SAVE` must keep it current.
+        // A backup job keeps copying a file that Redis has left, so `SAVE` must keep it current.
         let hasFile = FileManager.default.fileExists(atPath: former + "/" + redis.rdbName)
         rdbLocation =
             replacesRedis || hasFile
