@@ -179,3 +179,79 @@ import Topology
         expect(ask(evalsha) == one && ask(evalsha, database: 5) == one)
     }
 }
+
+/// Group 1 is the home shard, and group 2 owns `cache:{a}`.
+@Suite("Scripts sent by EVAL, on spread keys") struct SpreadScriptCacheTests {
+    private let text = "return redis.call('INCR', ARGV[1])"
+    private let sha = "fc56eebe797852ac389871f6a61eeea74e8f6f3d"
+    private let key = "cache:{a}"
+    private let rig: ClusterRig
+
+    init() throws {
+        rig = try ClusterRig()
+        rig.link()
+        rig.advance(milliseconds: 300)
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(SpreadRules.parameter, "2 0 =cache:")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 300)
+    }
+
+    private func ask(_ commands: [String]..., node: Int = 1) -> String {
+        let client = rig.connect(node, .plain)
+        let replies = rig.run(commands, on: client)
+        rig.advance(milliseconds: 300)
+        return replies + rig.take(client)
+    }
+
+    private func increment(_ name: String) -> [String] { ["EVALSHA", sha, "1", key, name] }
+
+    private func cutOffHomeShard() {
+        rig.delivers = { _, _, message in message.group != GroupID(1) }
+        rig.advance(milliseconds: 3000)
+    }
+
+    @Test("scripts and functions of another shard don't need the home shard") func homeIsDown() {
+        let library =
+            "#!lua name=l\nredis.register_function('f', function(_, ARGV) \(text) end)"
+        expect(ask(["FUNCTION", "LOAD", library]), equals: "$1\r\nl\r\n")
+        expect(ask(["EVAL", text, "1", key, key]), equals: ":1\r\n")
+        cutOffHomeShard()
+        expect(ask(increment(key)), equals: ":2\r\n")
+        expect(ask(["MULTI"], increment(key), ["EXEC"]), equals: "+OK\r\n+QUEUED\r\n*1\r\n:3\r\n")
+        expect(ask(["FCALL", "f", "1", key, key]), equals: ":4\r\n")
+    }
+
+    @Test(
+        "a detour delivers the script, also just after a flush", arguments: [0, 1], [false, true])
+    func detour(node: Int, isQueued: Bool) {
+        expect(ask(["SCRIPT", "FLUSH"]), equals: "+OK\r\n")
+        expect(ask(["EVAL", text, "1", key, key], node: node), equals: ":1\r\n")
+        if isQueued {
+            expect(
+                ask(["MULTI"], ["INCR", key], increment("home"), ["EXEC"], node: node),
+                equals: "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n:1\r\n")
+        } else {
+            expect(ask(increment("home"), increment(key), node: node), equals: ":1\r\n:2\r\n")
+        }
+    }
+
+    @Test("a detour waits for the home shard's election") func detourDuringElection() {
+        expect(ask(["EVAL", text, "1", key, key]), equals: ":1\r\n")
+        cutOffHomeShard()
+        let client = rig.connect(1, .plain)
+        expect(rig.run([increment("home")], on: client), equals: "")
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 4000)
+        expect(rig.take(client), equals: ":1\r\n")
+    }
+
+    @Test("a detour revives no flushed script") func flushed() {
+        expect(ask(["EVAL", text, "1", key, key], increment(key)), equals: ":1\r\n:2\r\n")
+        expect(ask(["SCRIPT", "FLUSH"], node: 2), equals: "+OK\r\n")
+        expect(
+            ask(["EVAL", "return redis.call('INCR', 'home')", "1", key], increment(key)),
+            equals: ":1\r\n-NOSCRIPT No matching script. Please use EVAL.\r\n")
+    }
+}

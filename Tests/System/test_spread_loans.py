@@ -95,6 +95,34 @@ def test_pipelined_scripts_of_different_shards_keep_their_order(client):
     assert pipeline.execute() == list(range(1, 25))
 
 
+@pytest.mark.parametrize("form", ["EVAL_RO", "EVALSHA_RO", "FCALL_RO"])
+def test_a_transaction_with_a_read_only_script_keeps_its_place_in_a_pipeline(nodes, client, form):
+    text = "return redis.call('get', ARGV[1])"
+    client.function_load(f"#!lua name=l\nredis.register_function{{function_name='f', callback=function(_, ARGV) {text} end, flags={{'no-writes'}}}}", True)
+    script = {"EVAL_RO": text, "EVALSHA_RO": client.script_load(text), "FCALL_RO": "f"}[form]
+    for number, (declared, other) in itertools.product((1, 2, 3), itertools.permutations((A, B, C), 2)):
+        requests = [("SET", other, "before"), ("MULTI",), (form, script, 1, declared, other), ("EXEC",), ("SET", other, "after")]
+        with raw(nodes, number) as connection:
+            connection.send_raw(b"".join(map(harness.request, requests)))
+            assert [connection.reply() for _ in requests][3] == b"*1\r\n$6\r\nbefore\r\n"
+
+
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_sort_within_a_hash_tag_works_behind_a_sort_by_home_keys(nodes, client, number):
+    client.rpush("cache:{a}", "x", "y")
+    client.mset({"home:x": 1, "home:y": 2, "cache:{a}x": 2, "cache:{a}y": 1})
+    pipeline = client_of(nodes, number).pipeline(transaction=False)
+    assert pipeline.sort("cache:{a}", by="home:*").sort("cache:{a}", by="cache:{a}*").execute() == [["x", "y"], ["y", "x"]]
+
+
+def test_a_script_that_changes_nothing_sorts_by_home_keys(client):
+    """The first call stores the script, and the leader tries the later ones as reads."""
+    client.rpush(A, 7)
+    client.set("home:7", 1)
+    for _ in range(3):
+        assert client.eval("return redis.call('sort_ro', KEYS[1], 'get', 'home:*')", 1, A) == ["1"]
+
+
 def test_a_script_finds_thousands_of_keys_in_a_few_runs(client):
     """One run per key would exceed the limit of runs."""
     client.mset({f"cache:{number}": number for number in range(5000)})

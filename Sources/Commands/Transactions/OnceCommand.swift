@@ -110,8 +110,8 @@ package struct OnceCommand: Sendable {
         return hash
     }
 
-    /// The hash of a queued command without the ``ScriptRights`` that the client's node has added.
-    private static func hash(asSent word: Span<UInt8>) -> UInt64 {
+    /// The hash of a queued command without the ``ScriptRights`` and ``ScriptSeed`` that the client's node has added.
+    static func hash(asSent word: Span<UInt8>) -> UInt64 {
         let bytes = word.extracting(1...)
         var frame = RequestFrame()
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),

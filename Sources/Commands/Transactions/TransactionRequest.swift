@@ -189,7 +189,7 @@ extension [UInt8] {
     /// Appends a word that takes the place of a queued command's `word`. `ONCE` still recognizes the command.
     package mutating func append(denied word: Span<UInt8>, reply: [UInt8]) {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: Keyspace.hash(of: word))
+        bytes.append(littleEndian: OnceCommand.hash(asSent: word))
         bytes += reply
         append(.denied, bytes.span)
     }

@@ -442,13 +442,20 @@ extension LoopCore {
         var route = SpreadRoute(slot)
         if route == .owner, services.executor.table.rows[row].isBlocking {
             route = .blockingAtOwner
-        } else if route == .owner,
-            services.executor.table.rows[row].script != nil
-                || row == services.executor.table.row(of: .growing)
-        {
+        } else if route == .owner, mayReachOtherShards(row, from: index) {
             route = .script(at: services.cluster.directory.shard(of: slot) ?? .directory)
         }
         return services.connections[index].beginRequest(on: route)
+    }
+
+    /// Whether a request may use undeclared keys or publish. `EXEC` keeps its session's transaction until the request is sent.
+    @inline(always)
+    private func mayReachOtherShards(_ row: Int, from index: SessionIndex) -> Bool {
+        guard services.executor.table.isTransaction(row) else {
+            return services.executor.table.rows[row].script != nil
+        }
+        return services.connections[index].transaction.hasScript
+            || row == services.executor.table.row(of: .growing)
     }
 
     /// Where the shard of `slot` is led; `nil` while no leader is known that can be reached.
@@ -614,6 +621,13 @@ extension LoopCore {
                 return disposition
             }
             subscribers.noteResentHome(record.sequence, of: requester.session, services)
+        }
+        if services.cluster.routesByRules(record.location.database),
+            record.location.slot == SpreadRules.homeSlot,
+            let disposition = deliverScripts(
+                ofResent: request, row, to: record.location.slot, for: requester, now: now)
+        {
+            return disposition
         }
         if services.connections[requester.session].forwardsToPeers {
             return forward(

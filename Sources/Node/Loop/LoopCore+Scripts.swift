@@ -17,26 +17,82 @@ extension LoopCore {
         if services.connections[index].isPublishing { return .wait(.replies) }
         if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
             let group = services.cluster.directory.shard(of: location.slot),
-            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group)
-                || services.cluster.hasSpreadKeys,
+            scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
             let disposition = deliver(
-                [use], to: slots(ofScriptAt: location), row: row, for: index, now: now)
+                [use], to: [location.slot], row: row, for: requester, now: now)
         {
             return disposition
         }
-        let disposition = send(
-            request, row, isWrite: services.executor.table.rows[row].kind.isWrite, at: location,
-            for: requester, now: now)
+        let disposition =
+            needsSeed(request, of: index, in: location.database)
+            ? sendWithSeed(request, row, at: location, for: requester, now: now)
+            : send(
+                request, row, isWrite: services.executor.table.rows[row].kind.isWrite,
+                at: location, for: requester, now: now)
         scriptCache.note(disposition, of: index)
         return disposition
     }
 
-    /// A script on spread keys may take a detour to the home shard.
-    func slots(ofScriptAt location: KeyLocation) -> [SlotID] {
-        guard let home = location.database.slot, home != location.slot else {
-            return [location.slot]
+    /// Whether a session's script may run several times, and has no ``ScriptSeed`` yet.
+    @inline(always)
+    func needsSeed(_ request: borrowing Request, of index: SessionIndex, in database: DatabaseID)
+        -> Bool
+    {
+        services.cluster.spreads(database) && services.connections[index].hasSocket
+            && services.cluster.directory.level >= ApplyLevel.scriptSeeds
+            && request.bytes.count <= ScriptSeeds.requestByteLimit
+    }
+
+    @inline(never)
+    private mutating func sendWithSeed(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
+        for requester: Requester, now: Moment
+    ) -> Disposition {
+        let seed = scriptSeeds.take(for: requester.session)
+        let bytes = ScriptSeed.adding(seed, to: request)
+        var frame = RequestFrame()
+        guard services.executor.parseKept(bytes.span, into: &frame) == row else {
+            preconditionFailure("a script with a seed can't be read")
         }
-        return [location.slot, home]
+        let disposition = send(
+            Request(bytes: bytes.span, frame: frame), row,
+            isWrite: services.executor.table.rows[row].kind.isWrite, at: location, for: requester,
+            now: now)
+        if case .wait = disposition { scriptSeeds.putBack(seed, for: requester.session) }
+        return disposition
+    }
+
+    /// Delivers the cached scripts of a request that a detour may have sent to the home shard. Delivering them there in
+    /// advance would make every script on spread keys depend on it.
+    ///
+    /// - Returns: `nil` when the request may proceed.
+    @inline(never)
+    mutating func deliverScripts(
+        ofResent request: borrowing Request, _ row: Int, to slot: SlotID, for requester: Requester,
+        now: Moment
+    ) -> Disposition? {
+        guard !scriptCache.isEmpty else { return nil }
+        let uses = namedScripts(in: request, row)
+        return uses.isEmpty ? nil : deliver(uses, to: [slot], row: row, for: requester, now: now)
+    }
+
+    /// The scripts that a request, or a transaction's commands, name by SHA-1.
+    private func namedScripts(in request: borrowing Request, _ row: Int) -> [ScriptCache.Use] {
+        if services.executor.table.rows[row].script == .run(.id) {
+            return [ScriptCache.Use(key: ScriptCache.key(of: request[1]))]
+        }
+        guard services.executor.table.isTransaction(row) else { return [] }
+        var uses: [ScriptCache.Use] = []
+        var frame = RequestFrame()
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            let bytes = word.extracting(droppingFirst: 1)
+            guard TransactionRequest.Queued(word) == .command,
+                let queued = services.executor.parseKept(bytes, into: &frame)
+            else { continue }
+            uses += namedScripts(in: Request(bytes: bytes, frame: frame), queued)
+        }
+        return uses
     }
 
     /// The script that a client's request runs, if the ``ScriptCache`` may have it. A text is added to the cache.
@@ -77,7 +133,7 @@ extension LoopCore {
                     ScriptCache.Use(key: ScriptCache.key(of: request[$0]))
                 }
                 if let disposition = deliver(
-                    uses, to: own.map { [$0] } ?? slots, row: row, for: index, now: now)
+                    uses, to: own.map { [$0] } ?? slots, row: row, for: requester, now: now)
                 {
                     return disposition
                 }
@@ -97,16 +153,17 @@ extension LoopCore {
         }
     }
 
-    /// Delivers the cached scripts that a client's next request needs to the shards of `slots`.
+    /// Delivers the cached scripts that a client's request needs to the shards of `slots`.
     ///
-    /// - Returns: `nil` when the request may proceed; the caller then passes its disposition to ``ScriptCache/note(_:of:)``.
+    /// - Returns: `nil` when the request may proceed; the disposition of a new one then goes to ``ScriptCache/note(_:of:)``.
     @inline(never)
     mutating func deliver(
-        _ uses: [ScriptCache.Use], to slots: [SlotID], row: Int, for index: SessionIndex,
+        _ uses: [ScriptCache.Use], to slots: [SlotID], row: Int, for requester: Requester,
         now: Moment
     ) -> Disposition? {
+        let (index, sequence) = (requester.session, requester.sequence)
         let client = services.connections.reference(to: index)
-        if let progress = scriptCache.progress(of: client) {
+        if let progress = scriptCache.progress(of: client, sequence: sequence) {
             return progress == .running ? .wait(.turn) : nil
         }
         let groups = slots.compactMap { services.cluster.directory.shard(of: $0) }
@@ -115,12 +172,14 @@ extension LoopCore {
         }
         guard !needed.isEmpty else { return nil }
         for group in groups where target(of: group, now: now) == nil {
-            return waitForLeader(group, for: Requester(index), now: now)
+            return waitForLeader(group, for: requester, now: now)
         }
-        // The client's own `EVAL` may still be in flight.
-        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        // The client's own `EVAL` may still be in flight. A resent request has waited for it already.
+        guard sequence != nil || services.connections[index].hasNoPendingReplies else {
+            return .wait(.replies)
+        }
         let items = scriptCache.beginDelivery(
-            of: needed, to: groups, for: client, into: &services.outbox)
+            of: needed, to: groups, for: client, sequence: sequence, into: &services.outbox)
         let delivery = ScriptDelivery(items, allShards: services.cluster.shardSlots)
         let step = delivery.step(to: slots[...])
         let fanOut = FanOut(ReplyTicket(deliveryFor: client), row: row)

@@ -39,6 +39,7 @@ package struct LoopCore: ~Copyable {
     var subscribers = Subscribers()
     var relay = MessageRelay()
     var keyGate = KeyGate()
+    var scriptSeeds: ScriptSeeds
     /// While this loop leads the home shard of spread keys.
     var borrower: KeyBorrower?
     var courier = KeyBorrower.Courier()
@@ -75,6 +76,7 @@ package struct LoopCore: ~Copyable {
         migrator = ClientMigrator(loopCount: settings.loopCount)
         administration = LoopAdministration(rdbSaves: RDBSaves(now: now))
         access = AccessControl(settings)
+        scriptSeeds = ScriptSeeds(seed: seed)
         var services = LoopServices(settings, seed: seed)
         do throws(LuaEngine.Refusal) {
             if settings.preparesScripts { try services.executor.lua.prepare() }

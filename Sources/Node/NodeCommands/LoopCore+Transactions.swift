@@ -100,6 +100,7 @@ extension LoopCore {
             }
             var passesWritePause = false
             if command.isScriptOrFlush {
+                if command.mayRunScript { services.connections[index].transaction.hasScript = true }
                 passesWritePause = pause(holdingWrite: request, row: row, now: now) == .all
                 if !command.mayRunScript, services.connections[index].transaction.flush == nil {
                     services.connections[index].transaction.flush = .flushdb
@@ -108,6 +109,13 @@ extension LoopCore {
                 {
                     services.connections[index].transaction.note(use)
                 }
+            }
+            if command.mayRunScript, needsSeed(request, of: index, in: database) {
+                let seeded = ScriptSeed.adding(scriptSeeds.take(for: index), to: request)
+                services.connections[index].transaction.queue(
+                    seeded.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location,
+                    isKeyless: isKeyless, passesWritePause: passesWritePause)
+                return answerQueued(requester)
             }
             if command.indexUse != nil,
                 let adapted = IndexRequests.adapted(
@@ -307,8 +315,7 @@ extension LoopCore {
             let location = services.connections[index].transaction.destination,
             let disposition = deliver(
                 services.connections[index].transaction.neededScripts,
-                to: slots(ofScriptAt: location), row: row,
-                for: index, now: now)
+                to: [location.slot], row: row, for: requester, now: now)
         {
             return disposition
         }

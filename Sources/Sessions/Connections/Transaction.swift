@@ -17,6 +17,8 @@ package struct Transaction: Sendable {
     package private(set) var isHeldByWritePause = false
     /// Whether a queued command may make more than its request brings, or publishes: admission must inspect it.
     private var mayGrow = false
+    /// Whether a script or function is queued, which may use undeclared keys.
+    package var hasScript = false
     /// Whether it begins with `ONCE`.
     package private(set) var isOnce = false
     /// The widest flush that is queued, for the log.

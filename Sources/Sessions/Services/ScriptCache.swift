@@ -16,6 +16,7 @@ package struct ScriptNotice: Sendable {
 /// The scripts that this node's clients have sent with `EVAL`, and the shards that this loop has confirmed to store them.
 ///
 /// A request that names such a script waits for a ``ScriptDelivery`` unless its shard is confirmed, and is then sent unchanged.
+/// It waits again if a detour takes it to the home shard.
 /// `SCRIPT FLUSH` doesn't reach the cache. A stale confirmation yields the right `NOSCRIPT`, and the next `EVAL` revokes it.
 package struct ScriptCache {
     /// A digest of the first 16 digits of a SHA-1. A collision can only cause a needless or a missed delivery.
@@ -53,6 +54,8 @@ package struct ScriptCache {
 
     private struct Delivery {
         let client: SessionReference
+        /// The reply number of a resent request; `nil` for the client's next one.
+        let sequence: UInt64?
         let versions: [(key: Key, version: Int)]
         let groups: [GroupID]
         var progress = Progress.running
@@ -175,14 +178,17 @@ package struct ScriptCache {
 
     // MARK: Deliveries
 
-    /// The state of the delivery for the client's next request, if there is one.
-    package func progress(of client: SessionReference) -> Progress? {
-        deliveries[client.index.rawValue].flatMap { $0.client == client ? $0.progress : nil }
+    /// The state of the delivery for a request, if there is one. A client has one at a time, so it also waits for another request's.
+    package func progress(of client: SessionReference, sequence: UInt64?) -> Progress? {
+        guard let delivery = deliveries[client.index.rawValue], delivery.client == client,
+            delivery.progress == .running || delivery.sequence == sequence
+        else { return nil }
+        return delivery.progress
     }
 
     /// Returns the scripts to deliver.
     package mutating func beginDelivery(
-        of uses: [Use], to groups: [GroupID], for client: SessionReference,
+        of uses: [Use], to groups: [GroupID], for client: SessionReference, sequence: UInt64?,
         into outbox: inout Outbox
     ) -> [ScriptDelivery.Item] {
         var items = SortedMap<Key, ScriptDelivery.Item>()
@@ -197,7 +203,7 @@ package struct ScriptCache {
             if use.hasText { items[use.key]?.sentAt = .max }
         }
         deliveries[client.index.rawValue] = Delivery(
-            client: client, versions: versions, groups: groups)
+            client: client, sequence: sequence, versions: versions, groups: groups)
         return items.values
     }
 
@@ -215,7 +221,9 @@ package struct ScriptCache {
     /// Forgets a client's finished delivery once its request has been used.
     package mutating func note(_ disposition: Disposition, of client: SessionIndex) {
         if case .wait = disposition { return }
-        if hasDeliveries { deliveries[client.rawValue] = nil }
+        if hasDeliveries, deliveries[client.rawValue]?.progress == .finished {
+            deliveries[client.rawValue] = nil
+        }
     }
 }
 

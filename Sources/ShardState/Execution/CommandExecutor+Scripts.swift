@@ -61,14 +61,18 @@ extension CommandExecutor {
         _ call: ScriptCall, _ program: LuaProgram, _ request: borrowing Request, isRead: Bool,
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
+        let isOfReplicaPort =
+            isRead && !call.flags.contains(.noWrites) && ScriptRights.isOfReplicaPort(request[0])
+        if isOfReplicaPort, call.flags.contains(.areDeclared) { throw .readOnlyReplica }
         var script = ScriptRun(
-            seed: SplitMix64.mix(context.seed),
+            seed: SplitMix64.mix(ScriptSeed.find(in: request[0]) ?? context.seed),
             mayWrite: !isRead && !call.flags.contains(.noWrites),
             lacksMemory: try call.admit(asRead: isRead, context),
             counts: !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept),
             isMeasured: !reply.isDiscarding && !isForReceiptOnly && !isForOnceOnly,
             rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
+        script.isOfReplicaPort = isOfReplicaPort
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
         let isResumed = continuation.script != nil
         if isResumed {
@@ -326,8 +330,8 @@ extension CommandExecutor {
 
     /// The ``ScriptRights`` in the first word of a request.
     mutating func rights(in word: Span<UInt8>) -> Rights? {
-        guard let count = ScriptRights.nameByteCount(in: word) else { return nil }
-        let bytes = word.extracting((count + 1)...)
+        guard let start = ScriptRights.start(in: word) else { return nil }
+        let bytes = word.extracting(start...)
         if let index = scriptRights.index(of: bytes) { return scriptRights[valueAt: index] }
         if scriptRights.count >= keptRightsLimit { scriptRights = NameTable() }
         let rights = Rights(decoding: [UInt8](copying: bytes))
@@ -504,6 +508,9 @@ extension CommandExecutor {
         if row.indexUse != nil, let rights = script.rights {
             try checkIndexAccess(index, request, by: rights, on: machine, in: context.database)
         }
+        if let rights = script.rights, row.shardedUse == .streamSet {
+            try machine.checkCaptureAccess(request, by: rights, context)
+        }
         if row.differsByReplica,
             table.bodies[index].scriptWalk == nil
                 || !ScriptWalks.allows(table.commands[index], at: context.level)
@@ -521,6 +528,7 @@ extension CommandExecutor {
                     "ERR a script can't write after OBJECT: each replica has a reply of its own")
             }
             guard script.mayWrite else {
+                if script.isOfReplicaPort { throw .readOnlyReplica }
                 throw CommandError("ERR Write commands are not allowed from read-only scripts.")
             }
             if context.scriptTerms.lacksReplicas, table.heard[index].message == nil {

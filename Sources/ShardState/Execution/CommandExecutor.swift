@@ -462,7 +462,12 @@ package struct CommandExecutor: ~Copyable {
     /// The apply level that an entry with the request must have; for a transaction, the highest of its commands.
     package func level(of row: Int, _ request: borrowing Request) -> UInt16 {
         var level = table.rows[row].level
-        if table.scriptRow(request[0]) != nil { return max(level, ApplyLevel.users) }
+        if table.scriptRow(request[0]) != nil {
+            if table.rows[row].shardedUse == .streamSet { return ApplyLevel.captureRights }
+            if ScriptSeed.find(in: request[0]) != nil { level = max(level, ApplyLevel.scriptSeeds) }
+            let isOfReplicaPort = ScriptRights.isOfReplicaPort(request[0])
+            return max(level, isOfReplicaPort ? ApplyLevel.replicaScripts : ApplyLevel.users)
+        }
         if table.rows[row].shardedUse == .streamSet, request.hasStreamOptions {
             return ApplyLevel.streamOptions
         }
