@@ -102,6 +102,7 @@ extension Replicas {
     ) {
         if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
         EntryPayload.append(part: part, of: request, to: &shards[shard].payload)
+        if KeyLoanRequest.carriesValues(request) { shards[shard].open.loanByteCount += part.count }
         shards[shard].open.commandCount += 1
         shards[shard].open.hasPart = true
     }

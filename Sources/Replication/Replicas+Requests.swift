@@ -279,6 +279,8 @@ extension Replicas {
             request.bytes, at: location, kind: terms.kind, to: shard, operation, using: &services)
         if terms.kind == .chainHead {
             shards[shard].open.chainSession = Int32(requester.session.rawValue)
+        } else if terms.kind == .keyLoan, KeyLoanRequest.carriesValues(request.bytes) {
+            shards[shard].open.loanByteCount += request.bytes.count
         }
         shards[shard].open.growth += growth
         memory.awaitedGrowth += byteCount

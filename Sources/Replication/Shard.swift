@@ -48,6 +48,8 @@ package struct Batch: Sendable {
     var readBytes: [UInt8] = []
     /// About how many bytes the writes will add beyond those of their requests.
     package var growth = 0
+    /// The bytes of loan steps that carry values.
+    var loanByteCount = 0
     /// The number of the shard's last operation when the batch was closed; a shard numbers its operations from 1.
     package var lastOperation: UInt64 = 0
     /// Whether one of the commands removes expired keys.
@@ -144,7 +146,8 @@ package struct RaftView: Sendable {
 
     /// Whether a small write can be taken, whatever its command, if there is memory and the shard isn't busy.
     var takesWrites: Bool {
-        !isPaused && !lacksRoom && !hasLongRequest && !holdsWrites && level >= ApplyLevel.newest
+        !isPaused && !lacksRoom && !hasLongRequest && !holdsWrites
+            && level >= ApplyLevel.newestCommand
     }
 }
 
@@ -446,6 +449,13 @@ package struct Shard: ~Copyable {
 
     /// The same for all batches that are not applied yet.
     var inFlightByteCount: Int { proposedByteCount + openByteCount }
+
+    /// The part of that which is about to become data. The values of a loan count on the shard that has sent them.
+    var comingByteCount: Int {
+        proposed[firstProposed...].reduce(inFlightByteCount - open.loanByteCount) {
+            $0 - $1.batch.loanByteCount
+        }
+    }
 
     func openCommands(of kind: EntryCommandKind) -> [[UInt8]] {
         EntryPayload.commands(of: kind, in: payload.span)

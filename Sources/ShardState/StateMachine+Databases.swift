@@ -13,10 +13,11 @@ extension StateMachine {
         numberedDatabases.reduce(keyspace.byteCount) { $0 + $1.keyspace.byteCount }
     }
 
-    /// What the data takes in memory: keys, values, their tables and deadlines, and scripts.
+    /// What the data takes in memory: keys, values, their tables and deadlines, and scripts. Borrowed values count for their owners.
     package var memoryByteCount: Int {
         let besides =
             scripts.byteCount + captureOutbox.byteCount + (heir?.machine.memoryByteCount ?? 0)
+            - borrowedByteCount(of: .whole(0))
         return heldDatabases.reduce(keyspace.memoryByteCount + besides) {
             $0 + $1.keyspace.memoryByteCount
         }
@@ -38,7 +39,7 @@ extension StateMachine {
 
     package func memoryByteCount(of database: DatabaseID) -> Int {
         guard let number = database.number else { return keyspace.memoryByteCount }
-        return numberedDatabases[number].keyspace.memoryByteCount
+        return numberedDatabases[number].keyspace.memoryByteCount - borrowedByteCount(of: database)
     }
 
     /// No key's deadline is earlier; `nil` when no key has one.

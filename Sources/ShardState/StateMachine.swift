@@ -220,6 +220,7 @@ package final class StateMachine {
         dropHeir()
         reader.finish(into: self)
         suspendExpiryOfFrozenKeys()
+        ledger.keys(of: nil).forEach(measureCopy)
         outboxSnapshot = (nil, [])
         indexOutbox()
         (budget, grant) = (EntryBudget(), nil)

@@ -42,6 +42,11 @@ extension Keyspace {
             + (entry.expiryIndex == Entry.notInHeap ? 0 : ExpiryHeap.itemByteCount)
     }
 
+    /// The same by name, for any entry; 0 without one.
+    package func storedByteCount(of key: Span<UInt8>) -> Int {
+        locate(key, now: .min).entry.map(Self.memoryByteCount(of:)) ?? 0
+    }
+
     /// About what evicting a key frees, with the average key's share of the search indexes.
     func freedByteCount(of entry: Entry) -> Int {
         Self.memoryByteCount(of: entry) + (indexes?.indexByteCount ?? 0) / keyCount
@@ -78,6 +83,11 @@ extension Keyspace {
 
     /// The version of a key with the print; `nil` if there is none.
     package func version(of print: KeyPrint) -> UInt32? { find(print) { _ in true }?.version }
+
+    /// Whether a key with the print meets a condition.
+    package func hasKey(_ print: KeyPrint, where matches: (Span<UInt8>) -> Bool) -> Bool {
+        find(print) { matches($0.key) } != nil
+    }
 
     /// Removes the keys with a print that are in the scope.
     ///

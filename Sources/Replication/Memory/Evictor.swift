@@ -173,6 +173,7 @@ package struct Evictor: ~Copyable {
             state = local.memory.databases[valueAt: position]
             var view = evictionView(of: state, in: shard, now: now)
             view.scope.includesProtectedKeys = fault == .protectedKeyEvicted
+            var prints: [KeyPrint] = []
             machine.withKeyspace(of: database) { keyspace in
                 let victims = keyspace.chooseVictims(
                     byteCount: byteCount, below: KeySpread.level(of: state.spread.points), by: view,
@@ -180,8 +181,12 @@ package struct Evictor: ~Copyable {
                     generator: &generator)
                 work += victims.lookCount * workOfLook
                 state.note(victims, in: keyspace, by: view, at: applied, now: now.boot)
-                guard !victims.prints.isEmpty else { return }
-                evictions.append((database, Eviction(victims.prints, within: view.scope)))
+                prints = victims.prints
+            }
+            // A loan ends soon, so writes keep waiting for its keys: they still count as evictable.
+            prints = machine.withoutLoanedKeys(prints, of: database)
+            if !prints.isEmpty {
+                evictions.append((database, Eviction(prints, within: view.scope)))
             }
             local.memory.databases[valueAt: position] = state
         }
@@ -189,7 +194,7 @@ package struct Evictor: ~Copyable {
         return evictions
     }
 
-    /// Removes the victims that are unchanged since the leader chose them. Runs on every replica, whatever its own rules.
+    /// Removes the victims that are unchanged since the leader chose them, and in no loan. Runs on every replica, whatever its own rules.
     static func apply(
         _ logged: Eviction, of entry: LogEntry, to database: DatabaseID, in machine: StateMachine,
         _ settings: LoopSettings
@@ -197,6 +202,9 @@ package struct Evictor: ~Copyable {
         let chosenAt = logged.scope.unchangedSince
         var history: [AppliedEviction] = []
         var eviction = logged
+        if machine.level >= ApplyLevel.loanedKeysStay {
+            eviction.prints = machine.withoutLoanedKeys(logged.prints, of: database)
+        }
         eviction.scope.includesProtectedKeys = settings.fault == .protectedKeyEvicted
         if settings.fault == .rewrittenKeyEvicted {
             eviction.scope.unchangedSince = entry.index.rawValue

@@ -54,11 +54,15 @@ extension Replicas {
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =
             isCache(database, of: index) ? local.memory.pace.halfLife(of: policy) : .standard
-        var (used, evictable) = (0, (count: 0, byteCount: 0))
+        let (used, borrowed) = (
+            machine.memoryByteCount(of: database), machine.borrowedByteCount(of: database)
+        )
+        var evictable = (count: 0, byteCount: 0)
         machine.withKeyspace(of: database) { keyspace in
             keyspace.halfLife = halfLife
-            used = keyspace.memoryByteCount
-            evictable = (keyspace.evictableCount(by: policy), keyspace.evictableByteCount)
+            evictable = (
+                keyspace.evictableCount(by: policy), max(0, keyspace.evictableByteCount - borrowed)
+            )
         }
         let (applied, written) = (shards[index].appliedIndex, machine.writtenByteCount)
         local.memory.databases[valueAt: position].age(

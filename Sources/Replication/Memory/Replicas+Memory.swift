@@ -114,7 +114,7 @@ extension Replicas {
         local.memory.replacedByteCount = min(local.memory.replacedByteCount, garbage)
         garbage -= local.memory.replacedByteCount
         // On its way to become data.
-        let coming = shards[index].inFlightByteCount + machine.requestInParts.byteCount
+        let coming = shards[index].comingByteCount + machine.requestInParts.dataByteCount
         let held = machine.memoryByteCount + coming
         memory.own.used += held + garbage + countMissing(index, beyond: held, now: now)
         memory.own.garbage += garbage
@@ -165,7 +165,7 @@ extension Replicas {
 
     /// The same by the sizes at the hand-over to a worker.
     private mutating func countLent(_ index: ShardIndex) -> Int {
-        let (state, coming) = (shards[index].summary, shards[index].inFlightByteCount)
+        let (state, coming) = (shards[index].summary, shards[index].comingByteCount)
         let garbage = max(0, state.garbageByteCount - shards[index].local.memory.replacedByteCount)
         memory.own.used += state.memoryByteCount + garbage + coming
         memory.own.garbage += garbage

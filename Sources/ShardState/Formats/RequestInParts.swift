@@ -13,6 +13,8 @@ package struct RequestInParts: Sendable {
 
     package var isEmpty: Bool { bytes.isEmpty }
     package var byteCount: Int { bytes.count }
+    /// The same, unless it is a loan step, whose values count where they come from.
+    package var dataByteCount: Int { KeyLoanRequest.carriesValues(bytes.span) ? 0 : bytes.count }
 
     /// Appends a part of a request as ``take(_:)`` wants it.
     package static func append(_ part: Range<Int>, of request: Span<UInt8>, to bytes: inout [UInt8])

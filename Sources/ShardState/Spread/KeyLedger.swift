@@ -35,6 +35,8 @@ package struct KeyLedger {
         let hasWaiters: Bool
         /// From the owner's ``KeyArrivals``: the value's version here, before it moved.
         let origin: ForeignVersion?
+        /// Its part of ``KeyLedger/copiedByteCount``.
+        fileprivate(set) var copiedByteCount = 0
     }
 
     /// A loan's ID is its epoch, followed by a number of so many bits.
@@ -49,6 +51,10 @@ package struct KeyLedger {
     /// How many keys were ever borrowed.
     package private(set) var takenCount: UInt64 = 0
     var arrivals = KeyArrivals()
+    /// The memory of the borrowed values that their owners account for. It is not replicated.
+    private(set) var copiedByteCount = 0
+    /// The last entry in which this replica has frozen keys. It is not replicated.
+    var frozenAt: UInt64 = 0
 
     init() {}
 
@@ -139,7 +145,17 @@ package struct KeyLedger {
         borrowed[valueAt: index].state = state
     }
 
-    mutating func forget(_ key: Span<UInt8>) { borrowed.remove(key) }
+    mutating func setCopiedByteCount(_ byteCount: Int, of key: Span<UInt8>) {
+        guard let index = borrowed.index(of: key) else { return }
+        copiedByteCount += byteCount - borrowed[valueAt: index].copiedByteCount
+        borrowed[valueAt: index].copiedByteCount = byteCount
+    }
+
+    mutating func forget(_ key: Span<UInt8>) {
+        setCopiedByteCount(0, of: key)
+        borrowed.remove(key)
+        assert(!borrowed.isEmpty || copiedByteCount == 0, "a copy outlives its loan")
+    }
 
     // MARK: Format
 

@@ -14,13 +14,13 @@ package struct KeyLoanRequest {
     /// The loan; for `void` the last one so far, and for `hold` a number that is unique to the holder.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
-    /// For `room` before a move: a slot of the source, plus 1.
+    /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.
     package var number: UInt64
     /// The term in which the sender leads the home shard; 0 for `hold`.
     package var term = Term.zero
     /// The shard must have at least this version of the rules.
     package var rulesVersion: UInt64 = 0
-    /// Keys; for `void`, the ``name(of:)`` each loan in progress.
+    /// Keys; for `void`, the ``name(of:)`` each loan in progress; for `handover`, ``FeedDependency/bytes``.
     package var names: [[UInt8]]
 
     package init(_ step: KeyLoanStep, id: UInt64 = 0, number: UInt64 = 0, names: [[UInt8]] = []) {
@@ -50,6 +50,15 @@ package struct KeyLoanRequest {
         }
         for name in names { list.append(sized: name) }
         return [Array(step.name.utf8), header, list, parcel?.encoded ?? []]
+    }
+
+    /// Whether the bytes are the start of a step that carries values.
+    package static func carriesValues(_ bytes: Span<UInt8>) -> Bool {
+        carriers.contains { bytes.extracting(first: $0.count).isSame(as: $0.span) }
+    }
+
+    private static let carriers = [KeyLoanStep.take, .return].map {
+        Array("*4\r\n$\($0.name.utf8.count)\r\n\($0.name)\r\n".utf8)
     }
 
     package static func name(of loan: UInt64) -> [UInt8] { Array(String(loan).utf8) }

@@ -59,6 +59,28 @@ extension StateMachine {
     func suspendExpiryOfFrozenKeys() {
         for key in ledger.frozenKeys { numberedDatabases[0].keyspace.suspendExpiry(of: key.span) }
     }
+
+    /// Updates what a borrowed key takes on behalf of its owner. Growth within an open loan counts for the home shard.
+    func measureCopy(of key: [UInt8]) {
+        guard let record = ledger.record(of: key.span) else { return }
+        let isCopy = record.state == .open ? record.source == .owner : record.state != .stays
+        let byteCount = isCopy ? numberedDatabases[0].keyspace.storedByteCount(of: key.span) : 0
+        ledger.setCopiedByteCount(byteCount, of: key.span)
+    }
+
+    /// What ``Keyspace/memoryByteCount`` includes of other shards' keys. Counting it would let a read evict keys or refuse writes.
+    package func borrowedByteCount(of database: DatabaseID) -> Int {
+        guard ledger.copiedByteCount > 0, database == SpreadRules.database else { return 0 }
+        return min(ledger.copiedByteCount, numberedDatabases[0].keyspace.memoryByteCount)
+    }
+
+    /// The victims that are in no loan. Evicting a frozen value would report a key that lives on, on the other shard.
+    package func withoutLoanedKeys(_ prints: [KeyPrint], of database: DatabaseID) -> [KeyPrint] {
+        guard database == SpreadRules.database, !ledger.isEmpty else { return prints }
+        return prints.filter { print in
+            !numberedDatabases[0].keyspace.hasKey(print) { ledger.custody(of: $0) != nil }
+        }
+    }
 }
 
 extension ServedSlots {
