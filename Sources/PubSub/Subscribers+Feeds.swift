@@ -73,6 +73,7 @@ extension Subscribers {
         dropSlowReaders(now: now, using: &services)
         tickRedirects(now: now, using: &services)
         matchSplitMarks(now: now, using: &services)
+        if !heldFeeds.isEmpty { resumeHeldFeeds(now: now, using: &services) }
         services.countMirror.tick(now: now)
         for group in feeds.groups {
             if trackedKeys.clients.isEmpty || !services.cluster.hasSpreadKeys {
@@ -90,11 +91,10 @@ extension Subscribers {
             } else {
                 feeds.beat(group, now: now)
                 // Patterns have a feed at every shard, but only the hub counts them.
-                if feeds[group].topicCount > 0
+                let isCounted =
+                    feeds[group].topicCount > 0
                     || wideTopicCount > 0 && group == services.cluster.channelHub
-                {
-                    feeds.announce(group, now: now, services)
-                }
+                feeds.announce(group, isCounted: isCounted, now: now, services)
             }
         }
     }
@@ -205,14 +205,38 @@ extension Subscribers {
             return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
         }
         // Without a whole record, this is a part of a long one.
-        var showsLeadership = records.isEmpty
-        defer { if showsLeadership, feeds.has(group) { feeds[group].heardAt = now } }
-        let bytes = records.span
-        var offset = 0
+        if records.isEmpty || take(records, of: group, isOwn: isOwn, now: now, using: &services),
+            feeds.has(group)
+        {
+            feeds[group].heardAt = now
+        }
+        if !heldFeeds.isEmpty { resumeHeldFeeds(now: now, using: &services) }
+    }
+
+    /// Acts on whole records of an open feed, or holds them. Returns whether they show that their sender leads.
+    mutating func take(
+        _ records: [UInt8], of group: GroupID, isOwn: Bool, now: Instant,
+        using services: inout LoopServices
+    ) -> Bool {
+        let (bytes, attempt) = (records.span, feeds[group].end.attempt)
+        var (offset, showsLeadership) = (0, false)
+        var isHeld = !heldFeeds.isEmpty && heldFeeds[group]?.attempt == attempt
         while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
-            offset = record.end
+            let start = exchange(&offset, with: record.end)
             if !showsLeadership { showsLeadership = Self.showsLeadership(record) }
+            // An invalidation must not fall behind its writer's reply.
+            if isHeld, record.kind != .changed, record.kind != .flushed {
+                heldFeeds.append(bytes.extracting(start..<offset), to: group)
+                continue
+            }
             switch record.kind {
+            case .dependency:
+                guard let dependency = FeedDependency(bytes.extracting(record.name)),
+                    !isMet(dependency, of: group, services)
+                else { break }
+                heldFeeds.begin(
+                    group, attempt: attempt, awaiting: dependency, isOwn: isOwn, now: now)
+                isHeld = true
             case .message:
                 let kind = TopicKind(rawValue: record.detail) ?? .channel
                 offset = deliver(record, in: bytes, kind, of: group, event: nil, using: &services)
@@ -241,6 +265,7 @@ extension Subscribers {
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
         }
+        return showsLeadership
     }
 
     /// A deposed leader that is cut off still answers subscription changes and updates their counts. That must not keep its feed alive.
@@ -313,21 +338,25 @@ extension Subscribers {
                 members += changes.lateSubscribers(of: group) { $0 == .pattern && $1 == pattern }
             }
             disconnect(missing: members, using: &services)
-        case .eventsLost:
-            let concerned = topics(of: group, services.cluster).filter { kind, name, _ in
-                (kind == .channel && EventChannel.isOne(name.span)
-                    || kind == .pattern && EventChannel.mayMatch(pattern: name))
-                    && !services.settings.lossyChannels.contains(name.span)
-            }
-            disconnect(
-                missing: concerned.flatMap { startedMembers($0.kind, $0.name, in: group) },
-                using: &services)
+        case .eventsLost: disconnectEventSubscribers(of: group, using: &services)
         case .changed:
             let database = DatabaseID(rawValue: record.detail) ?? .sharded
             invalidate(name, in: database, of: group, writer: record.number, using: &services)
         case .flushed: invalidateFlushed(of: group, using: &services)
         default: break
         }
+    }
+
+    mutating func disconnectEventSubscribers(of group: GroupID, using services: inout LoopServices)
+    {
+        let concerned = topics(of: group, services.cluster).filter { kind, name, _ in
+            (kind == .channel && EventChannel.isOne(name.span)
+                || kind == .pattern && EventChannel.mayMatch(pattern: name))
+                && !services.settings.lossyChannels.contains(name.span)
+        }
+        disconnect(
+            missing: concerned.flatMap { startedMembers($0.kind, $0.name, in: group) },
+            using: &services)
     }
 
     private func patterns(

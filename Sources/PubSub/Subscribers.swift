@@ -47,6 +47,7 @@ package struct Subscribers: ~Copyable {
 
     private let addressOnly = AddressOnly()
     package var feeds = Feeds()
+    var heldFeeds = HeldFeeds()
     /// Who had which slots when the feeds last followed them.
     var slotTable = SlotTable()
     /// By the first slot that has left.

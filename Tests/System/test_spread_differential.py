@@ -121,6 +121,9 @@ class Drawer:
     def script(self, writes, forms=None, declares_all=False):
         draw = self.random
         calls = [self.call(writes and draw.random() < 0.7) for _ in range(draw.randint(1, 3))]
+        if declares_all:
+            # The keys of a pattern can't be declared.
+            calls = [Request(["LLEN", call.words[1]]) if call.words[0] == "SORT_RO" else call for call in calls]
         keys = keys_of(calls)
         if not declares_all:
             keys = draw.choice([keys, [], [draw.choice(keys)], [self.key("string")], [self.key("string")]])

@@ -15,6 +15,8 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     case hold
     /// A page of the keys that have yet to move.
     case scan
+    /// Raises the shard's last fencing token, and returns it. Keys that don't exist change shards without a loan.
+    case handover
 
     package var name: String { "LOAN-\(rawValue.uppercased())" }
 
@@ -23,6 +25,7 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
             "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
             flags: [.read, .hold, .scan].contains(step)
                 ? .readonly : step == .room ? [.write, .denyOOM] : .write,
-            level: ApplyLevel.spreadRules, does: .server(.long), body: .script(.keyLoan(step)))
+            level: step == .handover ? ApplyLevel.windowHandover : ApplyLevel.spreadRules,
+            does: .server(.long), body: .script(.keyLoan(step)))
     }
 }

@@ -24,6 +24,7 @@ struct KeyBorrower {
         case forgetReturned(UInt64, keys: [[UInt8]])
         case void(GroupID)
         case scan(round: Int)
+        case handover(round: Int)
         case publish(round: Int)
     }
 
@@ -70,6 +71,7 @@ struct KeyBorrower {
     private static let patience = 500...4000
     private static let retryMilliseconds = 50
     private static let voidMilliseconds = 5000
+    private static let takeByteCount = 4 << 20
     /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
     private static let clockSlackMilliseconds: Int64 = 20
 
@@ -156,7 +158,10 @@ struct KeyBorrower {
         if isFree, isLoanWanted(now: now), holds.takeTurn(now: now) {
             start(lastID + 1, cluster, now: now, isReachable: isReachable)
         }
-        switch home.isPaused || now < rulesHeldUntil ? nil : mover.nextStep(now: now) {
+        guard !home.isPaused, now >= rulesHeldUntil else { return }
+        switch mover.nextStep(level: cluster.directory.level, now: now) {
+        case .handover(let request, let slot):
+            send([request], to: slot, .handover(round: mover.round))
         case .scan(let slot, let cursor):
             send([KeyLoanRequest(.scan, number: cursor)], to: slot, .scan(round: mover.round))
         case .publish(let rules):
@@ -277,10 +282,8 @@ struct KeyBorrower {
             if now.milliseconds(since: loan.startedAt) < Self.patience.lowerBound {
                 patienceMilliseconds = Self.patience.lowerBound
             }
-            let requests = exchange(&loan.parcels, with: []).map {
-                words(KeyLoanRequest(.take, id: id, names: $0.keys), $0.parcel)
-            }
-            outgoing.append((requests, SpreadRules.homeSlot, .take(id)))
+            sendTakes(of: &loan.parcels, in: id)
+        case .taking: sendTakes(of: &loan.parcels, in: id)
         case .open where !wants.contains(loan: id) || now >= loan.dueAt,
             .closing where now >= loan.dueAt:
             wants.release(id)
@@ -304,7 +307,7 @@ struct KeyBorrower {
             }
             loan.phase = .forgetting
             send([KeyLoanRequest(.forget, id: id)], .forget(id))
-        case .taking, .open, .closing, .returning, .forgetting: return
+        case .open, .closing, .returning, .forgetting: return
         }
         loan.callCount += outgoing.count - sentBefore
         loans[id] = loan
@@ -365,6 +368,7 @@ struct KeyBorrower {
             }
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
+            if isTaken, loans[id]?.parcels.isEmpty == false { return endCall(of: id, dueAt: now) }
             if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
             let open = Self.openMilliseconds + (loans[id]?.graceMilliseconds ?? 0)
             endCall(of: id, dueAt: isTaken ? now.advanced(milliseconds: open) : now)
@@ -405,6 +409,12 @@ struct KeyBorrower {
             }
             if home.fault == .windowAdvancesEarly { _ = page.items.popLast() }
             mover.receive(page, now: now)
+        case .handover(let round):
+            guard round == mover.round else { return }
+            guard let reply = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
+                return mover.fail(now: now)
+            }
+            mover.receive(handover: reply)
         case .publish(let round):
             if bytes == nil, round == mover.round { mover.fail(now: now) }
         }
@@ -460,6 +470,20 @@ struct KeyBorrower {
     }
 
     // MARK: Requests
+
+    /// Sends the first parcels to the home shard. Copying all of a large loan at once would stall the event loop.
+    private mutating func sendTakes(
+        of parcels: inout [(keys: [[UInt8]], parcel: KeyParcel)], in id: UInt64
+    ) {
+        var (requests, byteCount): ([[[UInt8]]], Int) = ([], 0)
+        for (keys, parcel) in parcels {
+            guard byteCount < Self.takeByteCount else { break }
+            requests.append(words(KeyLoanRequest(.take, id: id, names: keys), parcel))
+            byteCount += requests[requests.count - 1].reduce(0) { $0 + $1.count }
+        }
+        parcels.removeFirst(requests.count)
+        outgoing.append((requests, SpreadRules.homeSlot, .take(id)))
+    }
 
     private mutating func giveBack(_ parcel: KeyParcel, of keys: [[UInt8]], in id: UInt64) {
         let request = KeyLoanRequest(.return, id: id, names: Array(keys.prefix(parcel.items.count)))

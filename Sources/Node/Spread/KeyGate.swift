@@ -183,6 +183,7 @@ struct KeyGate {
             }
             return .wait
         }
+        if ownership.followsElements, isBehind { return .giveWay }
         if ownership.usesAllKeys, ownership.hasBorrowedKey {
             return .refuse(
                 .unservable(
@@ -249,7 +250,7 @@ struct KeyGate {
             let isStopped = replicas.shards[shard].view.lacksRoom && machine.ledger.isEmpty
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
-        case .room, .read, .forget: break
+        case .room, .read, .forget, .handover: break
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan

@@ -5,10 +5,12 @@ import Topology
 
 /// Decides the next step of a move on the home shard's leader (docs/internals/spread.md). ``KeyBorrower`` performs it.
 ///
-/// Invariant: the window advances only after a complete scan under its version, once every key that the scan found has moved.
+/// Invariant: the window advances only after a complete scan under its version, once every key that the scan found has moved,
+/// and after its ``WindowHandover``.
 struct KeyMover {
     enum Step {
         case scan(SlotID, cursor: UInt64)
+        case handover(KeyLoanRequest, SlotID)
         case publish(SpreadRules)
     }
 
@@ -34,6 +36,8 @@ struct KeyMover {
     private var source: SlotID?
     private var cursor: UInt64 = 0
     private var found: [(key: [UInt8], number: UInt64)] = []
+    /// `nil` until the scan is complete.
+    private var handover: WindowHandover?
     private var isWaiting = false
     private var resumesAt = Instant.zero
     private var gentleUntil = Instant.zero
@@ -41,7 +45,7 @@ struct KeyMover {
     private var movedInWindow = 0
 
     /// Whether the next version of the rules is on its way.
-    var isPublishing: Bool { isWaiting && source == nil && found.isEmpty }
+    var isPublishing: Bool { isWaiting && handover.map { $0.nextStep == nil } == true }
 
     /// Follows the rules that the home shard has applied.
     mutating func follow(_ applied: SpreadRules, now: Instant) {
@@ -55,14 +59,20 @@ struct KeyMover {
     }
 
     mutating func restartScan() {
-        (round, cursor, found, isWaiting) = (round + 1, 0, [], false)
+        (round, cursor, found, isWaiting, handover) = (round + 1, 0, [], false, nil)
         source = rules.window?.isEmpty == false ? SpreadRules.homeSlot : nil
     }
 
-    mutating func nextStep(now: Instant) -> Step? {
+    /// `level` is the cluster's feature version.
+    mutating func nextStep(level: UInt16, now: Instant) -> Step? {
         guard rules.isChanging, !isWaiting, found.isEmpty, now >= resumesAt else { return nil }
         isWaiting = true
         if let source { return .scan(source, cursor: cursor) }
+        if handover == nil {
+            let window = level >= ApplyLevel.windowHandover ? rules.window : nil
+            handover = WindowHandover(window: window ?? 0..<0)
+        }
+        if let step = handover?.nextStep { return .handover(step.request, step.slot) }
         // A narrow window delays fewer requests, and a wide one saves scans.
         if movedInWindow < 2000 { width *= 2 } else if movedInWindow > 16000 { width /= 2 }
         width = min(max(width, Self.widths.lowerBound), Self.widths.upperBound)
@@ -80,6 +90,12 @@ struct KeyMover {
         guard cursor == 0, let window = rules.window else { return }
         let next = max(Int(page.lastSlot) + 1, window.lowerBound)
         source = rules.movesKeysHome && next < window.upperBound ? SlotID(UInt16(next)) : nil
+    }
+
+    mutating func receive(handover reply: KeyListing) {
+        assert(isWaiting, "a handover that was not asked for")
+        handover?.receive(reply)
+        isWaiting = false
     }
 
     /// Repeats the last step later.

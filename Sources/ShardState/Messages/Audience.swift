@@ -29,6 +29,7 @@ package struct Audience {
     package var lastSplit: (slot: SlotID, position: FeedPosition)?
     private var listeners: [FeedListener] = []
     private var returning = ReturningListeners()
+    private var announced = AnnouncedChanges()
     package var backlog = MessageBacklog()
     /// Whether all replicas have the same backlog, so that feeds get positions.
     private(set) var isResumable = false
@@ -46,6 +47,8 @@ package struct Audience {
     package var fault: NodeFault?
     /// Grows with each change of the subscriber counts; 0 until a loop mirrors them.
     private var countVersion: UInt64 = 0
+    /// Whether a ``FeedDependency`` may be waiting for the end of the current entry.
+    private var owesPosition = false
 
     /// Whether ``takeNews()`` may have something.
     package var isThere: Bool { !listeners.isEmpty || !lastWords.isEmpty }
@@ -175,22 +178,29 @@ package struct Audience {
     ///   - address: The loop.
     ///   - isLeader: Whether the replica leads.
     ///   - hasLease: Whether no other replica can lead.
+    ///   - mayClockStop: Whether this machine's clock can stand still, so that it can't date a change by its age.
     ///   - now: The time.
     ///   - rulesVersion: That of the shard's spread rules.
     ///   - machine: Its state, unless a worker thread has it.
     ///   - canTrack: Whether all changes of what a key stands for are made in this shard.
     package mutating func receive(
-        _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool, now: Instant,
-        rulesVersion: UInt64 = 0, machine: StateMachine? = nil, canTrack: (Span<UInt8>) -> Bool
+        _ chunk: FeedChunk, from address: Address, isLeader: Bool, hasLease: Bool,
+        mayClockStop: Bool = false, now: Instant, rulesVersion: UInt64 = 0,
+        machine: StateMachine? = nil, canTrack: (Span<UInt8>) -> Bool
     ) {
-        if chunk.isPresence { return returning.expect(address.origin, now: now) }
+        if chunk.isPresence {
+            if mayClockStop { announced.note(chunk.offset, from: address, now: now) }
+            return returning.expect(address.origin, now: now)
+        }
         // A former leader keeps its listeners until its term's last messages are applied and counted.
         let keepsListeners = isResumable && !isLeader
         if chunk.offset == 0, !keepsListeners {
             removeListeners { $0.address.origin == address.origin }
             if term != nil, isLeader {
                 let feed = FeedEnd(group: chunk.group, attempt: chunk.attempt)
-                listeners.append(FeedListener(address: address, feed: feed, heardAt: now))
+                listeners.append(
+                    FeedListener(
+                        address: address, mayClockStop: mayClockStop, feed: feed, heardAt: now))
             }
         }
         guard
@@ -319,13 +329,22 @@ package struct Audience {
     /// Starts a feed with the records that it has missed.
     private mutating func start(_ index: Int, after position: FeedPosition?, isLate: Bool) {
         guard let term else { return }
-        let mayHaveMissed =
+        var mayHaveMissed =
             if let askedAt = listeners[index].waitingChanges.first?.askedAt {
                 backlog.floor.term == term && backlog.floorTime > askedAt
             } else {
                 // Older releases don't say since when they have waited.
                 position == nil && isNewTerm && backlog.newest.term == term
             }
+        if listeners[index].mayClockStop,
+            let skipped = listeners[index].postponeChanges(to: announced)
+        {
+            backlog.forEach(
+                after: FeedPosition(term: term, index: .zero), since: skipped.lowerBound
+            ) { _, _, _, appliedAt in
+                if skipped.contains(appliedAt) { mayHaveMissed = true }
+            }
+        }
         let isComplete = position.map { $0 >= backlog.floor } ?? false
         listeners[index].isStarted = true
         returning.noteStart(
@@ -409,6 +428,20 @@ package struct Audience {
         }
     }
 
+    /// Orders the keyspace events that follow behind those of another shard's entry.
+    mutating func tell(_ dependency: FeedDependency) {
+        guard !loggedClasses.isEmpty else { return }
+        let name = dependency.bytes
+        backlog.advance()
+        backlog.append(.dependency, detail: 0, name: name.span, text: Span())
+        for index in listeners.indices where listeners[index].isStarted {
+            listeners[index].sendDependency(name.span, at: backlog.position)
+        }
+    }
+
+    /// Sends the position to the subscribers of keyspace events at once, instead of with the next record.
+    mutating func announcePosition() { owesPosition = true }
+
     /// Takes note of changes, for ``tellChangedKeys(by:on:)``.
     package mutating func note(_ changes: KeyChanges, in database: DatabaseID) {
         guard wantsKeys else { return }
@@ -477,10 +510,13 @@ package struct Audience {
             }
         }
         for index in listeners.indices {
-            if listeners[index].feed.hasUnsent { listeners[index].send(backlog.position) }
+            if listeners[index].feed.hasUnsent || owesPosition && listeners[index].mayWantEvents {
+                listeners[index].send(backlog.position)
+            }
             guard let chunk = listeners[index].feed.takeChunk() else { continue }
             news.append((listeners[index].address, chunk))
         }
+        if backlog.position.ordinal == .max { owesPosition = false }
         return news
     }
 }
@@ -491,9 +527,11 @@ extension SlotID {
 }
 
 extension FeedChunk {
-    /// Tells a follower that the sender listens to its shard (``ReturningListeners``). No feed has attempt 0.
-    package init(presenceIn group: GroupID) {
-        self.init(group: group, attempt: 0, offset: 0, bytes: [])
+    /// Tells a replica that the sender listens to its shard (``ReturningListeners``). No feed has attempt 0.
+    ///
+    /// The offset is the sender's last subscription change that waits for the shard, or 0 (``AnnouncedChanges``).
+    package init(presenceIn group: GroupID, waitingChange: UInt64) {
+        self.init(group: group, attempt: 0, offset: waitingChange, bytes: [])
     }
 
     package var isPresence: Bool { attempt == 0 && bytes.isEmpty }

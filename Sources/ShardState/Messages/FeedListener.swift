@@ -4,6 +4,8 @@ import Primitives
 /// The leader's end of one event loop's feed.
 struct FeedListener {
     let address: Audience.Address
+    /// Whether the leader's clock can stand still, which makes the times of ``waitingChanges`` too early.
+    let mayClockStop: Bool
     var feed: FeedEnd
     var heardAt: Instant
     /// Whether it has sent all its topics. Before, it gets nothing.
@@ -57,12 +59,24 @@ struct FeedListener {
         feed.add(.position, name: position.bytes)
     }
 
+    mutating func sendDependency(_ name: Span<UInt8>, at position: FeedPosition) {
+        guard mayWantEvents else { return }
+        // The loop may stop here, and other feeds may depend on everything before.
+        send(position.previous)
+        feed.add(.dependency, name: name, text: Span())
+    }
+
     /// Sends the mark of a split, whose entry is at `position`; zero if that is unknown.
     mutating func sendSplit(slot: Span<UInt8>, at position: FeedPosition) {
         let start =
             sentPosition == nil || position == .zero
             ? [] : FeedPosition(term: position.term, index: position.index).bytes
         feed.add(.split, number: position.term.rawValue, name: slot, text: start.span)
+    }
+
+    /// Returns the period whose messages the waiting changes miss by it, if there is one.
+    mutating func postponeChanges(to announced: AnnouncedChanges) -> ClosedRange<Instant>? {
+        announced.postpone(&waitingChanges, of: address, now: heardAt)
     }
 
     /// Sends the records after `start`, or without one those since the first of ``waitingChanges``.
@@ -80,6 +94,9 @@ struct FeedListener {
                 feed.add(.effective, number: changes.removeFirst().number)
             }
             if record.kind == .eventsLost { return feed.add(.eventsLost) }
+            if record.kind == .dependency {
+                return sendDependency(bytes.extracting(record.name), at: position)
+            }
             guard let kind = record.kind, kind != .split else {
                 return sendSplit(slot: bytes.extracting(record.name), at: position)
             }

@@ -101,6 +101,8 @@ package struct FeedRecord {
         case effective = 30
         /// A request had too many keyspace events to send.
         case eventsLost = 31
+        /// What follows must wait for the ``FeedDependency`` in `name`. From ``ApplyLevel/orderedEvents`` on.
+        case dependency = 32
     }
 
     package static let headerByteCount = 18

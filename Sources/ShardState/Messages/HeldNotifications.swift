@@ -12,6 +12,8 @@ package struct HeldNotifications {
     private var changes = KeyChanges()
     private var changeCount = 0
     private var loanNotices: [(key: [UInt8], notice: LoanNotice)] = []
+    private var dependencies: [FeedDependency] = []
+    private var announcesPosition = false
 
     /// A position for ``dropEvents(from:)``.
     var eventCount: Int { events.count }
@@ -32,6 +34,10 @@ package struct HeldNotifications {
         if changeCount <= Self.limit { loanNotices += more }
     }
 
+    mutating func add(_ more: [FeedDependency]) { dependencies += more }
+
+    mutating func announcePosition() { announcesPosition = true }
+
     /// Forgets the events of an aborted script. Its invalidations are harmless.
     mutating func dropEvents(from position: Int) { events.removeLast(events.count - position) }
 
@@ -39,6 +45,8 @@ package struct HeldNotifications {
     package mutating func release(
         to audience: inout Audience, in database: DatabaseID, work: inout Int
     ) {
+        for dependency in dependencies { audience.tell(dependency) }
+        if announcesPosition { audience.announcePosition() }
         if events.count > Self.limit {
             audience.tellLostEvents()
         } else {

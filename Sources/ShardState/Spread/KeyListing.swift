@@ -1,12 +1,12 @@
 import Primitives
 
-/// The reply to `begin` and `scan`: keys with a number each, behind two numbers.
+/// The reply to `begin`, `scan` and `handover`: keys with a number each, behind two numbers.
 package struct KeyListing {
-    /// `begin`: the epoch. `scan`: the next cursor, or 0 at the end.
+    /// `begin`: the epoch. `scan`: the next cursor, or 0 at the end. `handover`: the last fencing token.
     package var head: UInt64 = 0
-    /// `scan`: the last slot of the shard's range.
+    /// `scan` and `handover`: the last slot of the shard's range.
     package var lastSlot: UInt16 = 0
-    /// `begin`: borrowed keys with their loans. `scan`: keys with their sizes.
+    /// `begin`: borrowed keys with their loans. `scan`: keys with their sizes. `handover`: an empty key with the step's log index.
     package var items: [(key: [UInt8], number: UInt64)] = []
 
     init() {}

@@ -31,6 +31,7 @@ struct KeyLoanExecution {
         let execution = Self(
             loan: loan, machine: machine, database: machine.numberedDatabases[0],
             index: context.index)
+        if [.begin, .lend, .close].contains(step) { machine.ledger.frozenAt = context.index }
         switch step {
         case .begin: return execution.begin(now: context.now).encoded
         case .room: break
@@ -45,6 +46,7 @@ struct KeyLoanExecution {
             guard loan.number == 0 || machine.ledger.isEmpty else { throw refusal("has a loan") }
             return Array(String(machine.ledger.takenCount).utf8)
         case .scan: return try execution.scan(&context).encoded
+        case .handover: return execution.handOver(at: context.slot).encoded
         }
         return []
     }
@@ -64,8 +66,7 @@ struct KeyLoanExecution {
     {
         try checkSlots()
         machine.ledger.refuseLoans(through: loan.id)
-        machine.lastToken = max(machine.lastToken, parcel.lastToken)
-        machine.receive(parcel.captures, now: context.now)
+        succeed(parcel, from: SpreadRules.homeSlot, now: context.now)
         var changed: [(key: [UInt8], notice: LoanNotice)] = []
         var arrivals: [KeyArrivals.Arrival] = []
         for (key, item) in zip(loan.names, parcel.items)
@@ -119,8 +120,7 @@ struct KeyLoanExecution {
         guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.epoch,
             loan.names.allSatisfy({ machine.ledger.record(of: $0.span) == nil })
         else { throw Self.refusal("can't take the keys") }
-        machine.lastToken = max(machine.lastToken, parcel.lastToken)
-        machine.receive(parcel.captures, now: context.now)
+        succeed(parcel, from: loan.names.first.map { SlotID(key: $0.span) }, now: context.now)
         // No later write gives this version, not even one of the same entry.
         let version = UInt32(truncatingIfNeeded: context.index &- 1)
         database.keyspace.version = version
@@ -134,6 +134,7 @@ struct KeyLoanExecution {
                     atOwner: ForeignVersion(version: item.version, index: parcel.index),
                     version: version,
                     shift: item.shift, hasWaiters: item.hasWaiters, origin: item.origin))
+            machine.measureCopy(of: key)
         }
     }
 
@@ -167,6 +168,7 @@ struct KeyLoanExecution {
                 ? version == record.version && !place.hasEnded : version == nil
             machine.ledger.close(key.span, as: stays ? .stays : isUnchanged ? .unchanged : .changed)
             database.keyspace.suspendExpiry(of: key.span)
+            machine.measureCopy(of: key)
             closed.append((key, isUnchanged ? notice(ofUnchanged: key, record) : .stale))
             if stays, isUnchanged, record.source == .owner {
                 arrivals.append(
@@ -215,11 +217,45 @@ struct KeyLoanExecution {
 
     // MARK: Both sides
 
+    /// Continues the fencing tokens, captured events and keyspace events of the parcel's sender, which serves `source`.
+    private func succeed(_ parcel: KeyParcel, from source: SlotID?, now: Int64) {
+        machine.lastToken = max(machine.lastToken, parcel.lastToken)
+        machine.receive(parcel.captures, now: now)
+        guard let source, parcel.index > 0 || parcel.isFrozenInNextEntry else { return }
+        let frozenAt = LogIndex(parcel.index + (parcel.isFrozenInNextEntry ? 1 : 0))
+        orderEvents(after: [FeedDependency(slot: source, index: frozenAt)])
+    }
+
+    private func handOver(at slot: SlotID?) -> KeyListing {
+        machine.lastToken = max(machine.lastToken, loan.number)
+        orderEvents(after: loan.names.compactMap { FeedDependency($0.span) })
+        announcePosition()
+        var listing = KeyListing()
+        listing.head = machine.lastToken
+        listing.lastSlot =
+            machine.slots.lastSlot(ofRangeWith: slot ?? SpreadRules.homeSlot).rawValue
+        listing.items = [([], index)]
+        return listing
+    }
+
+    private func orderEvents(after dependencies: [FeedDependency]) {
+        guard machine.level >= ApplyLevel.orderedEvents, machine.interest.wantsEvents else {
+            return
+        }
+        machine.heldNotifications.add(dependencies)
+    }
+
+    /// Another shard is about to depend on this one's feeds.
+    private func announcePosition() {
+        if machine.interest.wantsEvents { machine.heldNotifications.announcePosition() }
+    }
+
     private func read(_ context: inout ExecutionContext) throws(CommandError) -> KeyParcel {
         var parcel = KeyParcel()
         (parcel.index, parcel.time, parcel.lastToken) = (
             context.index, context.present, machine.lastToken
         )
+        parcel.isFrozenInNextEntry = machine.ledger.frozenAt > context.index
         parcel.captures = machine.captureHandovers(for: loan.names)
         var sent: [Int] = []
         var byteCount = 0
@@ -240,6 +276,7 @@ struct KeyLoanExecution {
         }
         try context.willWork(byteCount)
         context.report.work += byteCount
+        announcePosition()
         for position in sent {
             let place = locate(loan.names[position], now: context.now)
             guard let version = database.keyspace.storedVersion(at: place) else { continue }

@@ -16,6 +16,8 @@ package struct KeyOwnership {
     /// Whether a node without rules expects the whole database here, although it is spread.
     package private(set) var isMisrouted = false
     package private(set) var hasScript = false
+    /// Whether the elements of a collection name some of the keys, so that a write to it can change them.
+    package private(set) var followsElements = false
     /// Why no loan can help.
     package private(set) var refusal: CommandError?
 
@@ -24,6 +26,7 @@ package struct KeyOwnership {
     private let changing: [NameTable<Void>]
     /// Its earlier commands may change what a later one finds.
     private var isOfTransaction = false
+    private var hasWrite = false
 
     /// `changing` has the keys of unapplied loan steps, which count as frozen.
     package init(
@@ -54,11 +57,15 @@ package struct KeyOwnership {
         }
         if let use = command.indexUse { return add(index: use, request) }
         if executor.table.deliversEvents(row), hasMovingStream(request[1]) { return }
+        let usesDeadLetters =
+            command.isOfStreams
+            && (command.kind.isWrite || command.shardedUse == .streamGet
+                || machine.level < ApplyLevel.streamReadsAlone)
         if command.keys.isFirstArgument, request.count > 1 {
-            add(request[1], isStream: command.isOfStreams)
+            add(request[1], withDeadLetters: usesDeadLetters)
         } else {
             for index in command.keys.indices(in: request) ?? [] {
-                add(request[index], isStream: command.isOfStreams)
+                add(request[index], withDeadLetters: usesDeadLetters)
             }
         }
         if command.mayRunScript {
@@ -76,7 +83,7 @@ package struct KeyOwnership {
         }
     }
 
-    private mutating func add(_ key: Span<UInt8>, isStream: Bool = false) {
+    private mutating func add(_ key: Span<UInt8>, withDeadLetters: Bool = false) {
         switch changing.contains(where: { $0.index(of: key) != nil })
             ? .frozen : machine.custody(of: key)
         {
@@ -86,7 +93,7 @@ package struct KeyOwnership {
         case .foreign: hasForeignKey = true
         }
         otherKeys.append([UInt8](copying: key))
-        if isStream, let dead = Keyspace.deadLetterKey(of: key) { add(dead.span) }
+        if withDeadLetters, let dead = Keyspace.deadLetterKey(of: key) { add(dead.span) }
     }
 
     /// Whether a delivery of events may use a moving stream without a loan, which would carry all of it back and forth each time.
@@ -128,6 +135,7 @@ package struct KeyOwnership {
                 executor.table.rows[row].acceptsCount(frame.count)
             else { continue }
             add(Request(bytes: bytes, frame: frame), row: row, isAtomic: true, executor)
+            if executor.table.rows[row].kind.isWrite { hasWrite = true }
         }
     }
 
@@ -175,6 +183,10 @@ package struct KeyOwnership {
             let pattern = request[index]
             guard let star = pattern.indices.first(where: { pattern[$0] == UInt8(ascii: "*") })
             else { continue }
+            if needsLoans(pattern.extracting(first: star), beside: request[1]) {
+                add(elementsOf: request[1], in: pattern, star: star)
+                continue
+            }
             let objection = "a pattern of SORT can't name spread keys of other shards"
             guard star == 0, !isOfTransaction else {
                 add(keysBeginning: pattern.extracting(first: star), objection)
@@ -186,6 +198,39 @@ package struct KeyOwnership {
                 hasForeignKey = true
             }
         }
+    }
+
+    /// Whether a pattern's keys share the slot of the sorted key, but not this shard: the slot is moving, or the route is outdated.
+    private func needsLoans(_ start: Span<UInt8>, beside key: Span<UInt8>) -> Bool {
+        guard machine.level >= ApplyLevel.borrowedSortKeys,
+            let placement = machine.spreadRules.placement(ofKeysBeginning: start),
+            placement != .home, !machine.owns(placement)
+        else { return false }
+        return machine.spreadRules.placement(of: key) != .home
+            && SlotID(key: start) == SlotID(key: key)
+    }
+
+    /// Adds the keys that a pattern of `SORT` names. They are complete once the shard has custody of `key`.
+    private mutating func add(elementsOf key: Span<UInt8>, in pattern: Span<UInt8>, star: Int) {
+        let name = [UInt8](copying: key)
+        // The transaction's earlier commands could add elements whose keys are not borrowed.
+        if hasScript || hasWrite && otherKeys.count(where: { $0 == name }) > 1 {
+            return refusal = .outOfCustody
+        }
+        let arrow = (star..<pattern.count).dropLast(2).first {
+            pattern[$0] == UInt8(ascii: "-") && pattern[$0 + 1] == UInt8(ascii: ">")
+        }
+        var keys: [[UInt8]] = []
+        ElementKeys.forEach(
+            of: key, prefix: [UInt8](copying: pattern.extracting(first: star)),
+            suffix: pattern.extracting(star + 1..<(arrow ?? pattern.count)),
+            in: machine.numberedDatabases[0].keyspace
+        ) {
+            keys.append($0)
+            return keys.count <= KeyLoanRequest.keyLimit
+        }
+        followsElements = true
+        add(keys)
     }
 
     /// A rule that matches one of a collection's ``ElementKeys``.

@@ -20,6 +20,9 @@ package struct KeyParcel {
     var index: UInt64 = 0
     package internal(set) var time: Int64 = 0
     var lastToken: UInt64 = 0
+    /// Whether the keys may have been frozen by the entry after ``index``, which was partly applied. It is a flag of each item,
+    /// where older releases ignore it.
+    var isFrozenInNextEntry = false
     /// The size of all requested values, including those that were left out.
     package internal(set) var totalByteCount = 0
     var captures: [CaptureHandover] = []
@@ -40,6 +43,7 @@ package struct KeyParcel {
         }
         while !reader.isAtEnd {
             let flags = try reader.read(UInt8.self, "flags")
+            isFrozenInNextEntry = flags & 8 != 0
             items.append(
                 Item(
                     isUnchanged: flags & 1 != 0,
@@ -60,7 +64,8 @@ package struct KeyParcel {
         bytes.append(littleEndian: UInt32(captures.count))
         for handover in captures { handover.encode(into: &bytes) }
         for item in items {
-            let flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0)
+            var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0)
+            if isFrozenInNextEntry { flags |= 8 }
             bytes.append(item.origin == nil ? flags : flags | 4)
             bytes.append(littleEndian: item.version)
             bytes.append(littleEndian: item.shift)
