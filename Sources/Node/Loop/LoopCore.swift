@@ -9,6 +9,7 @@ import Replication
 import ScatterGather
 package import Sessions
 package import ShardState
+import Topology
 
 /// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their journal.
 ///
@@ -136,9 +137,14 @@ package struct LoopCore: ~Copyable {
         dropIdleClients(now: now)
         scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
-        let busy = replicas.paceLoans(
+        var busy = replicas.paceLoans(
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
+        if borrower?.wants.isTransferring(now: now.boot) == true,
+            let home = services.cluster.directory.shard(of: SpreadRules.homeSlot)
+        {
+            busy.append(home)
+        }
         let relaying = relay.delayedGroups(now: now.boot) { group in
             replicas.shardIndexes[group].map { replicas.shards[$0].isLeader } ?? false
         }

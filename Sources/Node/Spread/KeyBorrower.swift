@@ -368,7 +368,10 @@ struct KeyBorrower {
             }
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
-            if isTaken, loans[id]?.parcels.isEmpty == false { return endCall(of: id, dueAt: now) }
+            if isTaken, loans[id]?.parcels.isEmpty == false {
+                wants.noteTransfer(of: id, now: now)
+                return endCall(of: id, dueAt: now)
+            }
             if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
             let open = Self.openMilliseconds + (loans[id]?.graceMilliseconds ?? 0)
             endCall(of: id, dueAt: isTaken ? now.advanced(milliseconds: open) : now)
@@ -459,6 +462,7 @@ struct KeyBorrower {
         if !parcel.items.isEmpty {
             loans[id]?.parcels.append((Array(keys.prefix(parcel.items.count)), parcel))
         }
+        if loans[id]?.byteCount ?? 0 > Self.takeByteCount { wants.noteTransfer(of: id, now: now) }
         loans[id]?.remaining += keys.dropFirst(parcel.items.count)
         loans[id]?.callCount -= 1
     }

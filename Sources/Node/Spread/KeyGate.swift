@@ -17,7 +17,7 @@ struct KeyGate {
     enum Verdict {
         /// ``KeyGate/noteAdmitted(of:on:_:_:)`` must follow, unless the request then has to wait.
         case admit(WriteTerms)
-        /// For a request that goes first, without a timeout.
+        /// For a request that goes first, or a large loan, without a timeout.
         case giveWay
         case wait
         case detour
@@ -159,7 +159,10 @@ struct KeyGate {
         let want =
             machine.isHome
             ? borrower?.wants.retry(reference, fingerprint: fingerprint, now: now) : nil
-        if let want, !want.isReady { return want.isTooLarge ? .refuse(.loanTooLarge) : .wait }
+        if let want, !want.isReady {
+            if want.isTooLarge { return .refuse(.loanTooLarge) }
+            return now < want.transfersUntil ? .giveWay : .wait
+        }
         var ownership = KeyOwnership(
             request, row: row, at: location.slot, on: machine, changing: changing, services.executor
         )

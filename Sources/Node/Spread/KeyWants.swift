@@ -11,7 +11,10 @@ struct KeyWants {
         fileprivate let session: SessionReference
         fileprivate let fingerprint: UInt64
         fileprivate let order: UInt64
+        fileprivate let addedAt: Instant
         fileprivate var seenAt: Instant
+        /// Until then it doesn't time out, because the values of its large loan keep arriving.
+        fileprivate(set) var transfersUntil = Instant.zero
         fileprivate(set) var keys: [[UInt8]]
         fileprivate var loan: UInt64?
         /// Whether its loan is open.
@@ -25,6 +28,8 @@ struct KeyWants {
 
     private static let loanKeyCount = 8192
     private static let silenceMilliseconds = 200
+    /// How long a step of a large loan may take, and how long all its attempts.
+    private static let transferMilliseconds = (step: 2000, total: 60_000)
 
     private var wants = SortedMap<SessionIndex, Want>()
     private var lastOrder: UInt64 = 0
@@ -48,7 +53,8 @@ struct KeyWants {
     ) {
         lastOrder += 1
         wants[session.index] = Want(
-            session: session, fingerprint: fingerprint, order: lastOrder, seenAt: now, keys: keys)
+            session: session, fingerprint: fingerprint, order: lastOrder, addedAt: now, seenAt: now,
+            keys: keys)
     }
 
     mutating func remove(_ session: SessionIndex) { wants[session] = nil }
@@ -89,6 +95,17 @@ struct KeyWants {
 
     /// Returns the loan's remaining requests to the queue.
     mutating func release(_ loan: UInt64) { change(loan) { ($0.loan, $0.isReady) = (nil, false) } }
+
+    /// Another part of a large loan has arrived.
+    mutating func noteTransfer(of loan: UInt64, now: Instant) {
+        change(loan) {
+            $0.transfersUntil = min(
+                now.advanced(milliseconds: Self.transferMilliseconds.step),
+                $0.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))
+        }
+    }
+
+    func isTransferring(now: Instant) -> Bool { wants.contains { now < $1.transfersUntil } }
 
     mutating func noteTooLarge(_ loan: UInt64) {
         change(loan) { ($0.isTooLarge, $0.goesAlone) = ($0.goesAlone, true) }
