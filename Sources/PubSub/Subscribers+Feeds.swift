@@ -205,38 +205,42 @@ extension Subscribers {
             return close(group, isRefused: chunk.bytes.isEmpty, now: now, using: &services)
         }
         // Without a whole record, this is a part of a long one.
-        if records.isEmpty || take(records, of: group, isOwn: isOwn, now: now, using: &services),
-            feeds.has(group)
+        var (offset, showsLeadership) = (0, records.isEmpty)
+        var isHeld = !heldFeeds.isEmpty && heldFeeds[group]?.attempt == chunk.attempt
+        if !isHeld,
+            let dependency = take(
+                records, from: &offset, of: group, isOwn: isOwn, &showsLeadership, now: now,
+                using: &services)
         {
-            feeds[group].heardAt = now
+            heldFeeds.put(
+                HeldFeeds.Held(dependency, attempt: chunk.attempt, isOwn: isOwn, now: now),
+                of: group)
+            isHeld = true
         }
+        if isHeld {
+            hold(records, from: offset, of: group, &showsLeadership, now: now, using: &services)
+        }
+        if showsLeadership, feeds.has(group) { feeds[group].heardAt = now }
         if !heldFeeds.isEmpty { resumeHeldFeeds(now: now, using: &services) }
     }
 
-    /// Acts on whole records of an open feed, or holds them. Returns whether they show that their sender leads.
+    /// Acts on whole records of an open feed, and advances `offset` past them.
+    ///
+    /// - Returns: The unmet dependency at which it has stopped, if any.
     mutating func take(
-        _ records: [UInt8], of group: GroupID, isOwn: Bool, now: Instant,
-        using services: inout LoopServices
-    ) -> Bool {
-        let (bytes, attempt) = (records.span, feeds[group].end.attempt)
-        var (offset, showsLeadership) = (0, false)
-        var isHeld = !heldFeeds.isEmpty && heldFeeds[group]?.attempt == attempt
+        _ records: [UInt8], from offset: inout Int, of group: GroupID, isOwn: Bool,
+        _ showsLeadership: inout Bool, now: Instant, using services: inout LoopServices
+    ) -> FeedDependency? {
+        let bytes = records.span
         while let record = FeedRecord(bytes, at: offset), feeds[group].target != nil {
-            let start = exchange(&offset, with: record.end)
+            offset = record.end
             if !showsLeadership { showsLeadership = Self.showsLeadership(record) }
-            // An invalidation must not fall behind its writer's reply.
-            if isHeld, record.kind != .changed, record.kind != .flushed {
-                heldFeeds.append(bytes.extracting(start..<offset), to: group)
-                continue
-            }
             switch record.kind {
             case .dependency:
                 guard let dependency = FeedDependency(bytes.extracting(record.name)),
                     !isMet(dependency, of: group, services)
                 else { break }
-                heldFeeds.begin(
-                    group, attempt: attempt, awaiting: dependency, isOwn: isOwn, now: now)
-                isHeld = true
+                return dependency
             case .message:
                 let kind = TopicKind(rawValue: record.detail) ?? .channel
                 offset = deliver(record, in: bytes, kind, of: group, event: nil, using: &services)
@@ -265,11 +269,11 @@ extension Subscribers {
                 take(record, bytes.extracting(record.name), of: group, now: now, using: &services)
             }
         }
-        return showsLeadership
+        return nil
     }
 
     /// A deposed leader that is cut off still answers subscription changes and updates their counts. That must not keep its feed alive.
-    private static func showsLeadership(_ record: FeedRecord) -> Bool {
+    static func showsLeadership(_ record: FeedRecord) -> Bool {
         switch record.kind {
         case .synced: record.detail != 1
         case .confirmable, .countsBegin, .count, .countsEnd, .position: false

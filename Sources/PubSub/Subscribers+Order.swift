@@ -24,6 +24,33 @@ extension Subscribers {
         }
     }
 
+    /// Adds records to a held feed. Invalidations and signs of life take effect at once.
+    @inline(never)
+    mutating func hold(
+        _ records: [UInt8], from start: Int, of group: GroupID, _ showsLeadership: inout Bool,
+        now: Instant, using services: inout LoopServices
+    ) {
+        let bytes = records.span
+        var start = start
+        while let record = FeedRecord(bytes, at: start) {
+            let whole = bytes.extracting(start..<record.end)
+            start = record.end
+            if Self.showsLeadership(record) { showsLeadership = true }
+            switch record.kind {
+            case .changed, .flushed:
+                var offset = 0
+                _ = take(
+                    [UInt8](copying: whole), from: &offset, of: group, isOwn: false,
+                    &showsLeadership, now: now, using: &services)
+                continue
+            case .ended, .split: invalidateAll(of: group, using: &services)
+            case .synced where record.detail == 0: feeds[group].interruptedAt = nil
+            default: break
+            }
+            heldFeeds.append(whole, to: group)
+        }
+    }
+
     /// Continues the held feeds that can. One that has waited too long disconnects the subscribers of keyspace events instead of
     /// delaying other messages further.
     @inline(never)
@@ -31,7 +58,7 @@ extension Subscribers {
         var hasResumed = true
         while exchange(&hasResumed, with: false) {
             for group in heldFeeds.groups {
-                guard let held = heldFeeds[group] else { continue }
+                guard var held = heldFeeds[group] else { continue }
                 guard feeds.has(group), feeds[group].target != nil,
                     feeds[group].end.attempt == held.attempt
                 else {
@@ -44,7 +71,14 @@ extension Subscribers {
                     disconnectEventSubscribers(of: group, using: &services)
                 }
                 heldFeeds.remove(group)
-                _ = take(held.records, of: group, isOwn: held.isOwn, now: now, using: &services)
+                var (offset, showsLeadership) = (held.start, false)
+                if let next = take(
+                    held.records, from: &offset, of: group, isOwn: held.isOwn, &showsLeadership,
+                    now: now, using: &services)
+                {
+                    held.advance(to: offset, awaiting: next, now: now)
+                    heldFeeds.put(held, of: group)
+                }
                 hasResumed = true
             }
         }

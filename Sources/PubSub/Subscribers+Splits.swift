@@ -88,7 +88,9 @@ extension Subscribers {
         // A parent that resumes will bring the mark, and one that fails to gives up its children.
         for parent in feeds.groups where feeds[parent].delivered != nil {
             let isSilent = now.milliseconds(since: feeds[parent].heardAt) > 2 * FeedTimes.beat
-            guard isSilent || feeds[parent].interruptedAt != nil else { continue }
+            guard isSilent || feeds[parent].interruptedAt != nil || heldFeeds[parent] != nil else {
+                continue
+            }
             for child in feeds.heldChildren(of: parent) { feeds[child].heldSince = now }
         }
         giveUpChildren(using: &services) { now.milliseconds(since: $1) >= FeedTimes.silence }
