@@ -117,7 +117,8 @@ extension Replicas {
         for shard in shards.indices where !shards[shard].isRetired {
             let state = shards[shard].detailedSummary
             report.hostedGroupCount += 1
-            report.keyspaceByteCount += state.keyspaceByteCount
+            // Borrowed values are in the keyspace, but count for their owners.
+            report.keyspaceByteCount += min(state.keyspaceByteCount, state.memoryByteCount)
             report.memoryByteCount += state.memoryByteCount
             let scripts = state.scripts
             report.replicaKeyCount += state.keyCount

@@ -385,11 +385,12 @@ package struct Founding: Sendable {
         return settings.foundsAlone ? FoundingSet(name: settings.cluster.name, seeds: [alone]) : nil
     }
 
-    /// One seed's promise carries the approval to the others.
+    /// One seed's promise carries the approval to the others, except to one that has met an existing cluster.
     private func isApproved(_ set: FoundingSet) -> Bool {
         guard !isProbing, existingCluster.obstacle == nil else { return false }
         return !needsInit || approvedDigest == set.digest
-            || contacts.contains { $0.answer?.promise == set.digest }
+            || !existingCluster.hasFoundCluster
+                && contacts.contains { $0.answer?.promise == set.digest }
     }
 
     /// Whether members of an existing cluster may still turn up.

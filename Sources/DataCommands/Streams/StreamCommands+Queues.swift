@@ -26,7 +26,10 @@ extension StreamCommands {
             let hasGap =
                 context.level >= ApplyLevel.captureGaps && keyspace[stream].mayHaveLostSequence
             keyspace.setCapture(settings.capture, of: stream)
-            if hasGap {
+            if hasGap, context.mayWait {
+                // The gap is reported once every shard has the rule.
+                keyspace.noteRestore(of: stream, now: context.now, level: context.level)
+            } else if hasGap {
                 keyspace.skipSequence(of: stream, now: context.now)
                 keyspace.appendGap(to: stream, now: context.now)
             }

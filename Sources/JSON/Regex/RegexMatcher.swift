@@ -50,6 +50,7 @@ struct RegexMatcher {
                 guard lastVisits[state] != position else { continue }
                 lastVisits[state] = position
                 work += Self.stateWork
+                if work > 1 << 16 { try meter.charge(exchange(&work, with: 0)) }
                 switch program[state] {
                 case .consume(let index):
                     work += classes[index].ranges.count + classes[index].categories.count

@@ -151,14 +151,12 @@ extension QueryParser {
     }
 
     private mutating func tag() throws(SearchError) -> [TagPattern.Symbol] {
-        if followsRedis, take("w'$") {
-            let name = term(at: offset)
-            offset += name.count
-            let value = try parameter(name)
-            try expect("'")
+        if take("w'") {
+            guard let value = try patternParameter() else {
+                return try quoted(until: "'", isPattern: true)
+            }
             return Self.symbols(of: value[...], isPattern: true, keepsBackslashes: false)
         }
-        if take("w'") { return try quoted(until: "'", isPattern: true) }
         _ = peek()
         let start = offset
         let isSuffix = take("*")
@@ -207,6 +205,17 @@ extension QueryParser {
             symbols[end - 1] = .anyText
         }
         return symbols
+    }
+
+    /// Reads `$name'`, if that is a parameter. Any other pattern may begin with a literal `$`.
+    private mutating func patternParameter() throws(SearchError) -> [UInt8]? {
+        guard followsRedis, text[offset...].first == UInt8(ascii: "$") else { return nil }
+        let name = term(at: offset + 1)
+        let end = offset + 1 + name.count
+        guard text[end...].first == UInt8(ascii: "'"), parameters.value(named: name.span) != nil
+        else { return nil }
+        offset = end + 1
+        return try parameter(name)
     }
 
     private mutating func quoted(until quote: String, isPattern: Bool) throws(SearchError)

@@ -214,9 +214,9 @@ package struct KeyOwnership {
     private mutating func add(elementsOf key: Span<UInt8>, in pattern: Span<UInt8>, star: Int) {
         let name = [UInt8](copying: key)
         // The transaction's earlier commands could add elements whose keys are not borrowed.
-        if hasScript || hasWrite && otherKeys.count(where: { $0 == name }) > 1 {
-            return refusal = .outOfCustody
-        }
+        let mayBeWritten =
+            machine.custody(of: key) == .own || otherKeys.count(where: { $0 == name }) > 1
+        if hasScript || hasWrite && mayBeWritten { return refusal = .outOfCustody }
         let arrow = (star..<pattern.count).dropLast(2).first {
             pattern[$0] == UInt8(ascii: "-") && pattern[$0 + 1] == UInt8(ascii: ">")
         }
@@ -229,6 +229,7 @@ package struct KeyOwnership {
             keys.append($0)
             return keys.count <= KeyLoanRequest.keyLimit
         }
+        if keys.count > KeyLoanRequest.keyLimit { return refusal = .loanTooLarge }
         followsElements = true
         add(keys)
     }
