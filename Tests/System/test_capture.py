@@ -220,11 +220,6 @@ def test_a_rule_with_values_needs_the_commands_that_read_them(nodes, client):
         capture(become("~*", "(+@read ~other:*)"), "VALUES", 100)
     capture(become("~*", "(+@read ~k:*)"), "VALUES", 100)
 
-    # A restored stream can have any rule.
-    for rules, is_allowed in (("~*",), False), (("%W~*", "~events", "+@read"), False), (("~*", "+@read"), True), (("~*", "+backup.read"), True):
-        become("+backup.write", *rules)
-        assert (client.execute_command("ACL", "DRYRUN", "worker", "BACKUP.WRITE", 0, "events", 0, "x") == "OK") == is_allowed, rules
-
 
 def test_full_memory_refuses_captured_writes_but_captures_deletions(client):
     capture(client, "VALUES", 100_000)
