@@ -72,7 +72,7 @@ package struct SpreadRequest: Sendable {
 
     /// Whether a script can do the operation within the lowest of ``ScriptDrawer/workLimits``.
     ///
-    /// A partition's operations are too few to exceed it. Only recurring entries go on arriving, for as long as the run lasts.
+    /// A partition's operations are too few to exceed it. Only recurring entries keep arriving, for as long as the run lasts.
     static func fitsScript(_ operation: Operation, after history: [HistoryEntry], now: UInt64)
         -> Bool
     {
