@@ -134,6 +134,14 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case windowAdvancesEarly
     /// WATCH ignores a borrowed key's version at its owner.
     case watchIgnoresOwner
+    /// A move's destination doesn't continue the source's fencing tokens.
+    case moveDropsTokens
+    /// A key's notifications don't wait for those of the shard that had it before.
+    case eventsOvertakeCustody
+    /// Eviction takes lent and borrowed keys.
+    case loanedKeyEvicted
+    /// A pipeline doesn't wait for a read-only transaction with a script.
+    case readScriptOvertaken
     /// The wait of a closed connection ends with the next tick, behind later writes.
     case closedWaiterServed
     /// Writes are not held for a cancelled blocking request that isn't applied yet.

@@ -52,7 +52,10 @@ package enum Simulation {
         report.counts =
             world.messages?.counts ?? world.drillClients?.counts ?? world.workload.counts
         report.counts += world.cache?.counts ?? OperationCounts()
-        if plan.hasSpreadKeys {
+        if let mixed = world.mixed {
+            report.counts += mixed.counts
+            report.mixedMarks = mixed.marks
+        } else if plan.hasSpreadKeys {
             report.spreadMarks = world.allSpreadMarks
         } else if plan.isAboutSplits {
             report.splitMarks = world.splitMarks
@@ -95,6 +98,10 @@ package enum Simulation {
             world.fill(cache, memory)
             begun = world.now
         }
+        if let mixed = world.mixed {
+            world.prepare(mixed)
+            begun = world.now
+        }
         world.beginWork()
         if let capture = world.capture { world.tell(capture) { capture.start() } }
         var end = begun + SimulationPlan.duration
@@ -116,6 +123,7 @@ package enum Simulation {
             return
         }
         world.run(until: world.now + healingBound)
+        if let mixed = world.mixed { world.quiesce(mixed) }
         if world.plan.growth != nil { world.awaitBalance() }
         let limit = world.now + movingBound
         while world.isMoving, world.violations.isEmpty {
@@ -135,6 +143,7 @@ package enum Simulation {
                 "keys are still moving: \(world.directory.spreadRules.text)")
         else { return }
         if let capture = world.capture { world.judge(capture) }
+        if let mixed = world.mixed { world.judge(mixed) }
         finish(world)
     }
 

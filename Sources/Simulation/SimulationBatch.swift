@@ -14,6 +14,8 @@ package struct SimulationBatch: Sendable {
     package static let representativeSplitCount = 32
     /// The same for seeds with spread keys.
     package static let representativeSpreadCount = 8
+    /// The same for mixed seeds.
+    package static let representativeMixedCount = 30
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
@@ -34,6 +36,8 @@ package struct SimulationBatch: Sendable {
     private var drillSeedCount = 0
     private var spreadSeedCount = 0
     private var spreadMarks = SpreadMarks()
+    private var mixedSeedCount = 0
+    private var mixedMarks = MixedMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -77,6 +81,10 @@ package struct SimulationBatch: Sendable {
             spreadSeedCount += 1
             spreadMarks += reached
         }
+        if let reached = report.mixedMarks {
+            mixedSeedCount += 1
+            mixedMarks += reached
+        }
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -107,6 +115,8 @@ package struct SimulationBatch: Sendable {
         drillSeedCount += other.drillSeedCount
         spreadSeedCount += other.spreadSeedCount
         spreadMarks += other.spreadMarks
+        mixedSeedCount += other.mixedSeedCount
+        mixedMarks += other.mixedMarks
         undecided += other.undecided
         agreementCount += other.agreementCount
         failedSeeds += other.failedSeeds
@@ -122,6 +132,7 @@ package struct SimulationBatch: Sendable {
         let ofGrowth = growthSeedCount == 0 ? [] : ["judged: " + growthMarks.summary]
         let ofSplits = splitSeedCount == 0 ? [] : ["judged: " + splitMarks.summary]
         let ofSpread = spreadSeedCount == 0 ? [] : ["judged: " + spreadMarks.summary]
+        let ofMixed = mixedSeedCount == 0 ? [] : ["judged: " + mixedMarks.summary]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
@@ -129,7 +140,7 @@ package struct SimulationBatch: Sendable {
                 + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + ofMessages + ofEviction + ofGrowth + ofSplits + ofSpread
+        ] + [ofMessages, ofEviction, ofGrowth, ofSplits, ofSpread, ofMixed].joined()
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -157,9 +168,12 @@ package struct SimulationBatch: Sendable {
         if spreadSeedCount >= Self.representativeSpreadCount {
             faults += spreadMarks.missing.map { "no seed reached: \($0)" }
         }
+        if mixedSeedCount >= Self.representativeMixedCount {
+            faults += mixedMarks.missing.map { "no seed reached: \($0)" }
+        }
         let ordinaryCount =
             seedCount - messageSeedCount - evictionSeedCount - growthSeedCount - splitSeedCount
-            - drillSeedCount - spreadSeedCount
+            - drillSeedCount - spreadSeedCount - mixedSeedCount
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.missing.map { "no seed reached: \($0)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
@@ -199,6 +213,7 @@ package struct SeedReport: Equatable, Sendable {
     package var growthMarks: GrowthMarks?
     package var splitMarks: SplitMarks?
     package var spreadMarks: SpreadMarks?
+    package var mixedMarks: MixedMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
     package var eventCount = 0

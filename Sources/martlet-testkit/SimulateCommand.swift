@@ -23,7 +23,8 @@ struct SimulateCommand: ParsableCommand {
             \(SimulationPlan.firstScriptSeed) on scripts store the reply of every command. From \
             \(SimulationPlan.firstSpreadSeed) on, spread keys are lent and moved. From \
             \(SimulationPlan.firstCaptureSeed) on, a stream captures keys of several shards. From \
-            \(SimulationPlan.firstSearchSeed) on, searches are compared with scans.
+            \(SimulationPlan.firstSearchSeed) on, searches are compared with scans. From \
+            \(SimulationPlan.firstMixedSeed) on, each seed draws a random combination of features.
             """)
 
     @Option(

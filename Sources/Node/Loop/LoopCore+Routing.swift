@@ -455,6 +455,7 @@ extension LoopCore {
             return services.executor.table.rows[row].script != nil
         }
         return services.connections[index].transaction.hasScript
+            && services.settings.fault != .readScriptOvertaken
             || row == services.executor.table.row(of: .growing)
     }
 

@@ -227,7 +227,9 @@ struct KeyLoanExecution {
     }
 
     private func handOver(at slot: SlotID?) -> KeyListing {
-        machine.lastToken = max(machine.lastToken, loan.number)
+        if machine.fault != .moveDropsTokens {
+            machine.lastToken = max(machine.lastToken, loan.number)
+        }
         orderEvents(after: loan.names.compactMap { FeedDependency($0.span) })
         announcePosition()
         var listing = KeyListing()
@@ -239,7 +241,9 @@ struct KeyLoanExecution {
     }
 
     private func orderEvents(after dependencies: [FeedDependency]) {
-        guard machine.level >= ApplyLevel.orderedEvents, machine.interest.wantsEvents else {
+        guard machine.level >= ApplyLevel.orderedEvents, machine.interest.wantsEvents,
+            machine.fault != .eventsOvertakeCustody
+        else {
             return
         }
         machine.heldNotifications.add(dependencies)

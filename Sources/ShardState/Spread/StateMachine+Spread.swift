@@ -76,7 +76,9 @@ extension StateMachine {
 
     /// The victims that are in no loan. Evicting a frozen value would report a key that lives on, on the other shard.
     package func withoutLoanedKeys(_ prints: [KeyPrint], of database: DatabaseID) -> [KeyPrint] {
-        guard database == SpreadRules.database, !ledger.isEmpty else { return prints }
+        guard database == SpreadRules.database, !ledger.isEmpty, fault != .loanedKeyEvicted else {
+            return prints
+        }
         return prints.filter { print in
             !numberedDatabases[0].keyspace.hasKey(print) { ledger.custody(of: $0) != nil }
         }

@@ -122,6 +122,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case indexMissesEviction = "index-misses-eviction"
     case searchSkipsChanges = "search-skips-changes"
     case searchSkipsBuild = "search-skips-build"
+    case moveDropsTokens = "move-drops-tokens"
+    case eventsOvertakeCustody = "events-overtake-custody"
+    case loanedKeyEvicted = "loaned-key-evicted"
+    case readScriptOvertaken = "read-script-overtaken"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -172,6 +176,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .indexMissesRollback, .indexMissesExpiry, .indexMissesEviction, .searchSkipsChanges,
             .searchSkipsBuild,
         ]
+        let ofMixed: [Self] = [
+            .moveDropsTokens, .eventsOvertakeCustody, .loanedKeyEvicted, .readScriptOvertaken,
+        ]
+        if ofMixed.contains(self) { return SimulationPlan.firstMixedSeed }
         if ofSearch.contains(self) { return SimulationPlan.firstSearchSeed }
         if ofSpreadKeys.contains(self) { return SimulationPlan.firstSpreadSeed }
         if ofSplits.contains(self) { return SimulationPlan.firstSplitSeed }
@@ -270,6 +278,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .chainOutlivesDetour: "a chained request runs although its head took a detour"
         case .windowAdvancesEarly: "a move's window advances before its last key has moved"
         case .watchIgnoresOwner: "WATCH ignores a borrowed key's version at its owner"
+        case .moveDropsTokens: "a free lock moves to a shard with lower fencing tokens"
+        case .eventsOvertakeCustody: "a key's notifications from two shards overtake each other"
+        case .loanedKeyEvicted: "eviction takes lent and borrowed keys"
+        case .readScriptOvertaken: "a write overtakes a read-only transaction with a script"
         case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
         case .childHeardLate: "subscribers miss the first messages of a child"
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
@@ -409,6 +421,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .chainOutlivesDetour: .node(.chainOutlivesDetour)
         case .windowAdvancesEarly: .node(.windowAdvancesEarly)
         case .watchIgnoresOwner: .node(.watchIgnoresOwner)
+        case .moveDropsTokens: .node(.moveDropsTokens)
+        case .eventsOvertakeCustody: .node(.eventsOvertakeCustody)
+        case .loanedKeyEvicted: .node(.loanedKeyEvicted)
+        case .readScriptOvertaken: .node(.readScriptOvertaken)
         case .waitersStayWithParent: .node(.waitersStayWithParent)
         case .childHeardLate: .node(.childHeardLate)
         case .closedWaiterServed: .node(.closedWaiterServed)

@@ -82,6 +82,8 @@ package struct SimulationPlan: Sendable {
     /// Only in runs that are about splits: when a shard splits, counted from when the trouble begins, and what meets it.
     var splits: [(trouble: SplitTrouble, time: UInt64)] = []
     package var isAboutMessages = false
+    /// Only in mixed seeds.
+    package var features: [Feature]?
 
     package static let faultCount = 10
     package static let kindCount = 3
@@ -108,20 +110,31 @@ package struct SimulationPlan: Sendable {
     package static let firstCaptureSeed: UInt64 = 8_000_001
     /// From this seed on, the drill is ``SearchDrill``.
     package static let firstSearchSeed: UInt64 = 9_000_001
+    /// From this seed on, each run draws its ``features``.
+    package static let firstMixedSeed: UInt64 = 10_000_001
 
     static func isDrill(_ seed: UInt64) -> Bool {
-        firstDrillSeed..<firstSpreadSeed ~= seed || seed >= firstSearchSeed
+        firstDrillSeed..<firstSpreadSeed ~= seed || firstSearchSeed..<firstMixedSeed ~= seed
     }
 
-    var isAboutSearch: Bool { seed >= Self.firstSearchSeed }
-    var isAboutCapture: Bool { seed >= Self.firstCaptureSeed && !isDrill }
-    package var isAboutSplits: Bool { seed >= Self.firstSplitSeed && !isDrill }
+    var isAboutSearch: Bool { Self.firstSearchSeed..<Self.firstMixedSeed ~= seed }
+    var isAboutCapture: Bool { Self.firstCaptureSeed..<Self.firstSearchSeed ~= seed }
+    package var isAboutSplits: Bool {
+        features?.contains(.splits) ?? (seed >= Self.firstSplitSeed && !isDrill)
+    }
     package var isDrill: Bool { Self.isDrill(seed) }
     package var hasSpreadKeys: Bool {
-        seed >= Self.firstSpreadSeed && !isDrill && !(isAboutCapture && seed % 4 == 2)
+        features?.contains(.spreadRules)
+            ?? (seed >= Self.firstSpreadSeed && !isDrill && !(isAboutCapture && seed % 4 == 2))
     }
-    /// Whether nothing fails and clocks agree in a run with spread keys. Shards still split, and leaderships are transferred.
-    var isCalm: Bool { hasSpreadKeys && seed % 4 == 3 }
+    /// Whether ``Workload`` sends requests across the slots of spread keys.
+    var hasLoans: Bool { hasSpreadKeys && features?.contains(.multiKeyRequests) != false }
+    /// Whether clients receive messages or invalidations.
+    var hasFeeds: Bool {
+        isAboutMessages || features?.contains { $0 == .notifications || $0 == .tracking } == true
+    }
+    /// Whether nothing fails and clocks agree. Shards still split, and leaderships are transferred.
+    var isCalm: Bool { features.map { !$0.contains(.faults) } ?? (hasSpreadKeys && seed % 4 == 3) }
     package var isAboutScripts: Bool { Self.firstScriptSeed..<Self.firstSpreadSeed ~= seed }
 
     /// See ``LoopSettings/compactsRuns``. Only the general path's frames let a run be compared with one without fast paths.
@@ -138,6 +151,10 @@ package struct SimulationPlan: Sendable {
     /// See ``LoopSettings/idleMilliseconds``. With the short times, shards sleep between the clients' requests.
     var idleMilliseconds: Int {
         if growth?.firstNodeCount ?? 0 > 0 { return LoopSettings.standardIdleMilliseconds }
+        if let features {
+            return features.contains(.sleepingShards)
+                ? [20, 20, 200][Int(seed % 3)] : LoopSettings.standardIdleMilliseconds
+        }
         return [20, 200, isDrill ? 60 : LoopSettings.standardIdleMilliseconds][Int(seed % 3)]
     }
 
@@ -223,11 +240,14 @@ package struct SimulationPlan: Sendable {
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
         if isAboutScripts || isAboutSearch { adaptToScripts() }
-        if isDrill {
+        if seed >= Self.firstMixedSeed {
+            adapt(to: Feature.draw(&generator), &generator)
+        } else if isDrill {
             adaptToDrills(&generator)
         } else if isAboutSplits {
             adaptToSplits(&generator)
             if hasSpreadKeys { adaptToSpreadKeys() }
+            if isCalm { removeFaults() }
             if isAboutCapture { adaptToCapture() }
         } else if seed >= Self.firstGrowthSeed {
             adaptToGrowth(&generator)
@@ -239,6 +259,25 @@ package struct SimulationPlan: Sendable {
             nodeTimings = (0..<nodeCount).map { _ in NodeTiming(among: [300, 500, 900], &generator)
             }
         }
+    }
+
+    private mutating func adapt(to drawn: [Feature], _ generator: inout SeededGenerator) {
+        features = drawn
+        (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
+        (lossOfMajority, endsWithSilentLinks) = (nil, false)
+        partByteCount = max(partByteCount, 400)
+        if drawn.contains(.fullMemory) {
+            adaptToEviction(&generator)
+            memory?.drawDatabaseZero(&generator)
+        }
+        if isAboutSplits {
+            shardCount = generator.number(in: 1...3)
+            drawSplits(count: 3, &generator)
+        }
+        // A staleness bound is measured by the follower's clock.
+        if drawn.contains(.staleReads) { machineStops = [] }
+        if hasLoans { adaptToSpreadKeys() }
+        if isCalm { removeFaults() }
     }
 
     /// A healthy cluster whose nodes are configured very differently. The drills bring their own faults.
@@ -272,13 +311,17 @@ package struct SimulationPlan: Sendable {
             growth?.settings.shardsPerNode = 2
         default: break
         }
+        drawSplits(count: isAboutMessages ? 3 : 6, &generator)
+    }
+
+    private mutating func drawSplits(count: Int, _ generator: inout SeededGenerator) {
         // An old copy is found only while a node runs that knows better (docs/decisions/0034), and splits crash them all.
         kinds = kinds.map { $0 == .oldCopy ? .crash : $0 }
         for number in faults.indices where faults[number].kind == .oldCopy {
             faults[number].kind = .crash
         }
         let end = (isAboutMessages ? Self.messageTroubleDuration : Self.duration) - .seconds(4)
-        splits = (0..<(isAboutMessages ? 3 : 6)).map { _ in
+        splits = (0..<count).map { _ in
             (generator.choice(of: SplitTrouble.allCases), generator.time(in: 0...end))
         }
     }
@@ -290,7 +333,9 @@ package struct SimulationPlan: Sendable {
         partitionKinds = [.transactions, .several, .transactions] + partitionKinds
         // With smaller parts, every step of a loan would take many entries.
         partByteCount = max(partByteCount, 80)
-        guard isCalm else { return }
+    }
+
+    private mutating func removeFaults() {
         driftPartsPerMillion = driftPartsPerMillion.map { _ in 0 }
         wallOffsetMilliseconds = wallOffsetMilliseconds.map { _ in 0 }
         (kinds, faults, machineStops, lossOfMajority) = ([], [], [], nil)
@@ -411,6 +456,9 @@ package struct SimulationPlan: Sendable {
 extension SimulationPlan: CustomStringConvertible {
     package var description: String {
         let splitting = hasSpreadKeys ? ", spread keys are lent and moved" : ", shards split"
+        let topics =
+            features.map { "; with " + $0.map(\.rawValue).joined(separator: ", ") }
+            ?? (isAboutSplits ? splitting : "")
         let drills = isAboutSearch ? "search drill" : isAboutScripts ? "script drill" : "drills"
         let names = isDrill ? drills : kinds.map { "\($0)" }.joined(separator: ", ")
         let timeouts =
@@ -425,7 +473,7 @@ extension SimulationPlan: CustomStringConvertible {
             + (plainDatabaseZero.isSharded ? ", plain database 0 is sharded" : "")
             + (partitionKinds.contains(.stream) ? ", streams" : "")
             + (partitionKinds == PartitionKind.collections ? ", collections" : "")
-            + (isAboutMessages ? ", messages" : "") + (isAboutSplits ? splitting : "")
+            + (isAboutMessages ? ", messages" : "") + topics
             + (memory.map { ", \($0)" } ?? "")
             + (growth.map { ", \($0)" } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")

@@ -58,7 +58,7 @@ extension World {
 
     /// Looks at what a node keeps, and at what a loop of it has evicted in its turn.
     func checkMemory(of process: SimulatedProcess, _ host: LoopHost, on node: Int) {
-        guard let cache, let bound = memoryBound else { return }
+        guard let bound = memoryBound else { return }
         for eviction in host.core.takeEvictions() {
             let isRewritten = UInt64(eviction.changedAt) > eviction.chosenAt
             if eviction.isRemoved, isRewritten {
@@ -66,14 +66,15 @@ extension World {
                     "node \(node + 1) has evicted a key that was chosen at index \(eviction.chosenAt) "
                         + "and written at \(eviction.changedAt)")
             }
-            if eviction.isRemoved { cache.marks[.eviction] += 1 }
-            if isRewritten { cache.marks[.sparedKey] += 1 }
+            if eviction.isRemoved { cache?.marks[.eviction] += 1 }
+            if isRewritten { cache?.marks[.sparedKey] += 1 }
         }
         let used = MemoryBound.Use(
             node: process.loops.reduce(0) { $0 + $1.core.dataByteCount },
             quota: host.core.dataByteCount(in: MemoryPlan.databaseWithQuota))
-        memoryBound?.note(used, on: node, isCalm: cache.isCalm, at: now)
-        if used.node > bound.limitByteCounts[node] * 3 / 4 { cache.marks[.fullNode] = 1 }
-        if used.quota > bound.quotaByteCount / 2 { cache.marks[.fullQuota] = 1 }
+        let isCalm = cache?.isCalm ?? (plan.isCalm && mixed?.isWorking == true)
+        memoryBound?.note(used, on: node, isCalm: isCalm, at: now)
+        if used.node > bound.limitByteCounts[node] * 3 / 4 { cache?.marks[.fullNode] = 1 }
+        if used.quota > bound.quotaByteCount / 2 { cache?.marks[.fullQuota] = 1 }
     }
 }

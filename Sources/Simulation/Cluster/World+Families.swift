@@ -5,6 +5,7 @@ extension World {
     var family: (any FamilyWorkload)? {
         if let drillClients { return drillClients }
         if let capture { return capture }
+        if let mixed { return mixed }
         return messages ?? cache
     }
 
@@ -28,6 +29,11 @@ extension World {
             && nodes.allSatisfy { node in
                 node.isGone || node.process.map { directory.nodes[$0.nodeID] != nil } ?? false
             }
+    }
+
+    /// A registered node refuses `CONFIG SET` until it has received the metadata.
+    var acceptsConfiguration: Bool {
+        isWhole && nodes.allSatisfy { $0.process?.home.core.directory.isCreated != false }
     }
 
     func wait(until isReached: () -> Bool, _ complaint: @autoclosure () -> String) -> Bool {

@@ -10,11 +10,7 @@ extension World {
 
     /// Runs from the founding to the end, and judges.
     func live(with messages: MessageWorkload) {
-        // A registered node refuses CONFIG SET until it has received the metadata.
-        func haveAllJoined() -> Bool {
-            isWhole && nodes.allSatisfy { $0.process?.home.core.directory.isCreated != false }
-        }
-        guard wait(until: haveAllJoined, "not all nodes have joined"),
+        guard wait(until: { acceptsConfiguration }, "not all nodes have joined"),
             inspect([["CONFIG", "SET", "notify-keyspace-events", "KEA"]], messages) != nil
         else { return }
         run(until: now + .seconds(1))

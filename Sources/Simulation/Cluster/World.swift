@@ -33,6 +33,8 @@ final class World {
     var cache: CacheWorkload?
     /// The clients that write captured keys, beside those of ``workload``.
     var capture: CaptureWorkload?
+    /// The clients of a mixed seed, beside those of ``workload``.
+    var mixed: MixedWorkload?
     /// The clients of ``Drills``; those of ``workload`` rest then.
     let drillClients: DrillClients?
     /// The stream of each client, by client.
@@ -106,10 +108,12 @@ final class World {
         trace = Trace(capacity: traceCapacity)
         drillClients = plan.isDrill ? DrillClients() : nil
         let clientCount =
-            baseClientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
-            + (plan.memory == nil ? 0 : CacheWorkload.clientCount)
-            + (plan.isDrill ? DrillClients.numbers.count : 0)
-            + (plan.isAboutCapture ? CaptureWorkload.clientCount : 0)
+            plan.features != nil
+            ? baseClientCount + MixedWorkload.clientCount
+            : baseClientCount + (plan.isAboutMessages ? MessageWorkload.roles.count : 0)
+                + (plan.memory == nil ? 0 : CacheWorkload.clientCount)
+                + (plan.isDrill ? DrillClients.numbers.count : 0)
+                + (plan.isAboutCapture ? CaptureWorkload.clientCount : 0)
         let hostCount = plan.nodeCount + clientCount
         paths = Paths(hostCount: hostCount, weather: plan.weather, seed: random.next())
         streams = Streams(seed: random.next())
@@ -150,10 +154,14 @@ final class World {
             clientCount: baseClientCount, nodes: clientAddresses, activeCount: 8,
             kinds: plan.partitionKinds, plainDatabaseZero: plan.plainDatabaseZero,
             seed: random.next(), memory: plan.memory,
-            hasSpreadKeys: plan.hasSpreadKeys)
+            hasSpreadKeys: plan.hasLoans)
         (workload.expectsCustody, workload.spreadsSchedules) = (plan.isCalm, plan.isCalm)
-        if let memory = plan.memory {
-            memoryBound = MemoryBound(memory)
+        memoryBound = plan.memory.map(MemoryBound.init)
+        if let features = plan.features {
+            mixed = MixedWorkload(
+                features: features, memory: plan.memory, nodeCount: plan.nodeCount,
+                seed: random.next())
+        } else if let memory = plan.memory {
             cache = CacheWorkload(
                 plan: memory,
                 capacityByteCount: memory.largestLimitByteCount * plan.nodeCount
@@ -163,7 +171,7 @@ final class World {
             capture = CaptureWorkload(
                 nodeCount: plan.nodeCount, crossesSlots: plan.hasSpreadKeys, seed: random.next())
         }
-        streams.firstHostWithoutHoles = plan.isAboutMessages ? 0 : nodes.count
+        streams.firstHostWithoutHoles = plan.hasFeeds ? 0 : nodes.count
         guard plan.isAboutMessages else { return }
         messages = MessageWorkload(
             nodeCount: plan.nodeCount, isPlainSharded: plan.plainDatabaseZero.isSharded,

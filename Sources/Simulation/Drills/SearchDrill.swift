@@ -22,7 +22,7 @@ final class SearchDrill {
     private static let probeIndex = "FT.CREATE probes PREFIX 1 probe: SCHEMA n NUMERIC"
     /// Makes a build take several slices. No search finds these keys, because their numbers are invalid.
     private static let fillingScript =
-        "for i = 1, 100 do redis.call('HSET', 'b:filler' .. ARGV[1] .. i, 'n', 'x', 't', 'a,b,c') end"
+        "for i = 1, 100 do redis.call('HSET', 'y:filler' .. ARGV[1] .. i, 'n', 'x', 't', 'a,b,c') end"
     /// Folds all replies into one key, so that replicas diverge if their replies do.
     private static let scriptBody = """
         local replies = {redis.call('GET', 'replies')}

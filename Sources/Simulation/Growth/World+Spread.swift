@@ -28,7 +28,7 @@ extension World {
         guard let node = directory.nodes.keys.first, directory.level >= ApplyLevel.spreadRules,
             !isDirectoryInDoubt, rules.version == 0 || random.chance(percent: 40)
         else { return }
-        let goal = SpreadRequest.prefixes.filter { _ in random.chance(percent: 65) }
+        let goal = drawPrefixes(after: rules)
         guard let next = rules.isChanging ? rules.reversed() : try? rules.changing(to: goal),
             next.goal != rules.goal
         else { return }
@@ -37,6 +37,16 @@ extension World {
             values: [ParameterValue(SpreadRules.parameter, next.text)])
         for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
         beginBurst(for: .milliseconds(1_200))
+    }
+
+    /// A mixed seed often changes a single rule, so that some moves find no key.
+    private func drawPrefixes(after rules: SpreadRules) -> [String] {
+        let all = mixed == nil ? SpreadRequest.prefixes : MixedWorkload.spreadPrefixes.sorted()
+        guard mixed != nil, rules.version > 0, random.chance(percent: 50) else {
+            return all.filter { _ in random.chance(percent: 65) }
+        }
+        let changed = random.choice(of: all)
+        return all.filter { rules.goal.contains($0) != ($0 == changed) }
     }
 
     /// Waits until the home shard's leader, or an owner's, has a loan in its ledger, and then crashes or isolates it.

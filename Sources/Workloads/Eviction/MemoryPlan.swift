@@ -17,6 +17,8 @@ package struct MemoryPlan: Sendable {
     private let defaultPolicy: String
     private let shardedPolicy: String
     private let quotaPolicy: String
+    /// Only in mixed seeds.
+    private var databaseZero: (policy: String, quotaByteCount: Int?)?
 
     package init(nodeCount: Int, _ generator: inout SeededGenerator) {
         let limit = generator.choice(of: [96, 128, 256]) << 10
@@ -30,13 +32,33 @@ package struct MemoryPlan: Sendable {
         quotaPolicy = generator.choice(of: Self.policies)
     }
 
+    /// Gives database 0 a policy of its own, and sometimes a quota.
+    package mutating func drawDatabaseZero(_ generator: inout SeededGenerator) {
+        databaseZero = (
+            generator.chance(percent: 25) ? "noeviction" : generator.choice(of: Self.policies),
+            generator.chance(percent: 30) ? smallestLimitByteCount * 3 / 4 : nil
+        )
+    }
+
+    /// How much of database 0 a node holds at most.
+    var databaseZeroByteCount: Int { databaseZero?.quotaByteCount ?? largestLimitByteCount }
     package var smallestLimitByteCount: Int { limitByteCounts.min() ?? 0 }
     package var largestLimitByteCount: Int { limitByteCounts.max() ?? 0 }
 
     /// The request that sets the policies.
-    package var configuration: [String] {
+    package var configuration: [String] { configuration(zeroQuota: databaseZero?.quotaByteCount) }
+
+    /// The request after which all data fits.
+    package var ampleConfiguration: [String] {
+        configuration(zeroQuota: nil) + ["maxmemory", "64mb"]
+    }
+
+    private func configuration(zeroQuota: Int?) -> [String] {
         var databases = stride(from: 1, to: DatabaseID.wholeCount, by: 2).map { "\($0):noeviction" }
         databases.append("2:\(quotaPolicy):\(quotaByteCount >> 10)kb")
+        if let databaseZero {
+            databases.append("0:\(databaseZero.policy)" + (zeroQuota.map { ":\($0)" } ?? ""))
+        }
         if shardedPolicy != defaultPolicy { databases.append("sharded:\(shardedPolicy)") }
         return [
             "CONFIG", "SET", "maxmemory-policy", defaultPolicy, "maxmemory-databases",
@@ -71,6 +93,7 @@ package struct MemoryPlan: Sendable {
     private func policy(of database: DatabaseID) -> String {
         guard let number = database.number else { return shardedPolicy }
         if database == Self.databaseWithQuota { return quotaPolicy }
+        if number == 0, let databaseZero { return databaseZero.policy }
         return number % 2 == 1 ? "noeviction" : defaultPolicy
     }
 }
@@ -80,5 +103,8 @@ extension MemoryPlan: CustomStringConvertible {
         let limits = limitByteCounts.map { "\($0 >> 10)" }.joined(separator: "/")
         return "eviction at \(limits) KiB (\(defaultPolicy), sharded \(shardedPolicy), "
             + "\(quotaByteCount >> 10) KiB of \(quotaPolicy))"
+            + (databaseZero.map {
+                ", database 0 \($0.policy) in \(databaseZeroByteCount >> 10) KiB"
+            } ?? "")
     }
 }

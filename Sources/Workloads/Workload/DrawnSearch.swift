@@ -6,8 +6,8 @@ package import Primitives
 package struct DrawnSearch {
     /// One of two indexes with the same fields: the tags `t` and the number `n`. `FT.ALTER` adds `u`, which is `t` with its case.
     package struct Index: Sendable {
-        static let ofHashes = Index(name: "hashes", isJSON: false, prefixes: ["a:", "b:"])
-        static let ofDocuments = Index(name: "documents", isJSON: true, prefixes: ["a:"])
+        static let ofHashes = Index(name: "hashes", isJSON: false, prefixes: ["x:", "y:"])
+        static let ofDocuments = Index(name: "documents", isJSON: true, prefixes: ["x:"])
         package static let all = [ofHashes, ofDocuments]
 
         package let name: String
@@ -43,8 +43,8 @@ package struct DrawnSearch {
         let matches: (Row) -> Bool
     }
 
-    /// Sorted. No index covers `c:`.
-    static let keys = (0..<8).map { "a:\($0)" } + (0..<3).map { "b:\($0)" } + ["c:0", "c:1"]
+    /// Sorted. No index covers `z:`.
+    static let keys = (0..<8).map { "x:\($0)" } + (0..<3).map { "y:\($0)" } + ["z:0", "z:1"]
     static let tags = ["red", "Red", "green", "grey", "blue"]
     static let numberCount = 8
 

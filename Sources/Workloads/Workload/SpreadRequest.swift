@@ -30,7 +30,7 @@ package struct SpreadRequest: Sendable {
 
     private static let oneCall = "return redis.pcall(unpack(ARGV))"
     /// Each call's words follow their count.
-    private static let severalCalls =
+    static let severalCalls =
         "local r, i = {}, 1 while ARGV[i] do local n = i + ARGV[i] "
         + "r[#r + 1] = redis.call(unpack(ARGV, i + 1, n)) i = n + 1 end return r"
 
