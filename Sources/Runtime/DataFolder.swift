@@ -81,14 +81,19 @@ final class DataFolder: Sendable {
     }
 
     /// The identity is written after the journals' folders. So a folder that is missing was lost, and with
-    /// it what the node had promised.
+    /// it what the node had promised. One too many means that `layout`, which has no checksum, is corrupt: the replicas in
+    /// that WAL would start empty on other event loops, and vote.
     private static func checkJournals(_ path: String, count: Int) throws(StartError) {
-        for index in 0..<count {
+        for index in 0...count {
             let name = "journal-\(index)"
             do throws(SystemError) {
-                guard try !FileSystem.exists(path + "/" + name) else { continue }
+                if try FileSystem.exists(path + "/" + name) == (index < count) { continue }
             } catch {
                 throw .folderUnusable(path: path, error)
+            }
+            guard index < count else {
+                throw .corrupt(
+                    path: path, "the file layout says 'journals \(count)', but \(name) exists")
             }
             throw .corrupt(path: path, StartError.lostPromises("\(name) is missing"))
         }

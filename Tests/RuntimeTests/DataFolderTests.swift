@@ -45,6 +45,19 @@ import Testing
         expect("\(try require(error))".contains("journal-0 is missing"))
     }
 
+    @Test("a layout that omits a journal is refused")
+    func omittedJournal() throws {
+        let folder = try TemporaryFolder()
+        let path = folder.path + "/data"
+        do {
+            let first = try DataFolder(path: path, journalCount: 3)
+            try FileSystem.replace(first.identityPath, with: [1])
+        }
+        try FileSystem.replace(path + "/layout", with: Array("martlet-data 1\njournals 2\n".utf8))
+        let error = #expect(throws: StartError.self) { try open(path) }
+        expect("\(try require(error))".contains("journal-2 exists"))
+    }
+
     @Test("a folder that can't be made is refused")
     func unusable() throws {
         let error = #expect(throws: StartError.self) {
