@@ -154,6 +154,13 @@ struct Replay {
 
     /// A file has its full length before it is used, so what is missing at its end may have held anything.
     private mutating func noteLength(_ link: SegmentSurvey.Link, _ bytes: [UInt8]) {
+        // Without a recorded length, only the configured one rules out a truncation.
+        if link.end == nil, !link.hasIntactHeader, bytes.count != settings.segmentByteCount {
+            return doubtAll(
+                Quarantine(
+                    file: .segment(link.sequence), offset: bytes.count,
+                    what: "the file may have been truncated"))
+        }
         let expected = link.end ?? link.header.segmentByteCount
         guard bytes.count < expected else { return }
         doubtAll(

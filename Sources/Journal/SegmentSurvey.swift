@@ -79,6 +79,8 @@ struct SegmentSurvey {
         let end: Int?
         /// Whether its first batch is known to have been on disk.
         let isProven: Bool
+        /// Otherwise ``header`` was reconstructed from the batches, and the file's original length is unknown.
+        let hasIntactHeader: Bool
     }
 
     /// The segments that make up the journal.
@@ -184,7 +186,7 @@ struct SegmentSurvey {
         chain.links.append(
             Link(
                 sequence: file.sequence, header: header, byteCount: file.byteCount,
-                end: place.end, isProven: place.isProven))
+                end: place.end, isProven: place.isProven, hasIntactHeader: file.hasIntactHeader))
         if let damage = file.damage {
             chain.gap = damage
             chain.damages.append(damage)

@@ -206,6 +206,21 @@ struct DamageTests {
         expect(nothing.groups.isEmpty)
     }
 
+    @Test("a corrupt header doesn't hide a truncation", arguments: 0..<20 as Range<UInt64>)
+    func findsTruncationWithoutHeader(seed: UInt64) throws {
+        let life = try finishedLife(seed)
+        let newest = try require(try life.chain().last)
+        let file = JournalFile.segment(newest.sequence)
+        for batch in try reader(newest, life).headers(after: 0) {
+            var disk = life.disk
+            disk.replace(file, with: Array(try life.disk.read(file).prefix(batch.offset)))
+            disk.flip(file, at: 42, mask: 1)
+            let recovery = try recover(disk, life)
+            expect(recovery.mayHaveLostGroups)
+            expect(recovery.groups.allSatisfy { $0.quarantine != nil })
+        }
+    }
+
     @Test("an unreadable segment quarantines whom it may hold", arguments: 0..<20 as Range<UInt64>)
     func unreadableSegment(seed: UInt64) throws {
         let life = try finishedLife(seed)
