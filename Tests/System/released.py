@@ -1,18 +1,14 @@
 #!/usr/bin/env python3
-"""The released programs, and what each has written: a data directory and a backup, in releases/COMMIT.tar.xz.
+"""What each release has written: a data directory and a backup, in releases/COMMIT.tar.xz.
 From feature version 14 on, the archive also has a data directory whose WAL holds observing_scripts.py.
 From 15 on, it has the data of that feature version too: see `fill_level_15`.
 
 usage: released.py COMMIT    makes that archive
 """
-import atexit
 import contextlib
-import functools
 import json
-import lzma
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -22,10 +18,9 @@ import unittest.mock
 import redis
 
 import observing_scripts
-from harness import LONG, ROOT, Skip, admin, end_process, free_base_port, wait_until
+from harness import ROOT, admin, end_process, free_base_port, wait_until
+from released_programs import RELEASES, program_of
 
-# The apply level of each release, by its commit.
-RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14, "3b352e21": 15}
 WITH_SCRIPT_LOG = [release for release, level in RELEASES.items() if level >= 14]
 # No snapshot may replace the entries that are to be replayed.
 SCRIPT_LOG_OPTIONS = ("--cluster.shards=1", "--journal.segment-size=1mb", "--journal.snapshot-after=1024gb")
@@ -39,28 +34,6 @@ LATER = 4_102_444_800_000
 
 def archive_of(release):
     return ROOT / f"Tests/System/releases/{release}.tar.xz"
-
-
-@functools.cache
-def program_of(release):
-    """A release's program: unpacked (Linux x86-64), or with --long built from its commit. Raises Skip otherwise."""
-    packed = ROOT.parent / f"shared/releases/{release}/martlet.xz"
-    if not packed.exists() and not LONG:
-        raise Skip(f"needs {packed}, or --long to build that release")
-    place = pathlib.Path(tempfile.mkdtemp(prefix="martlet-release-"))
-    atexit.register(shutil.rmtree, place)
-    program, source = place / "martlet", place / "source"
-    if packed.exists():
-        program.write_bytes(lzma.decompress(packed.read_bytes()))
-    else:
-        subprocess.run(["git", "worktree", "add", "--detach", source, release], cwd=ROOT, check=True)
-        try:
-            subprocess.run(["swift", "build", "-c", "release", "--product", "martlet"], cwd=source, check=True)
-            shutil.copy(source / ".build/release/martlet", program)
-        finally:
-            subprocess.run(["git", "worktree", "remove", "--force", source], cwd=ROOT, check=True)
-    program.chmod(0o755)
-    return program
 
 
 @contextlib.contextmanager

@@ -5,7 +5,10 @@ Faults of different lanes can go on at the same time; within a lane there is one
 import itertools
 import signal
 import threading
+import time
 
+from harness import MARTLET
+from partitions.corruption import FILES, NEWEST
 from partitions.network import CLIENTS, double, rule, zone_of
 from partitions.slow_links import Link
 
@@ -16,6 +19,8 @@ class Fault:
     least_nodes = 2
     # Whether it needs a Martlet cluster with fewer copies than nodes. Such a fault strikes only when it is named.
     moves_copies = False
+    # Whether it changes Martlet's files. Such a fault, too, strikes only when it is named.
+    corrupts = False
 
     def __init__(self, nodes, random):
         self.nodes = nodes
@@ -37,6 +42,10 @@ class Fault:
     def down(self):
         """The nodes that can't serve meanwhile."""
         return set()
+
+    def keeps_down(self, node):
+        """Whether a node that has exited stays down until the fault ends."""
+        return node in self.down()
 
     def begin(self, world):
         world.network.set(self, [rule(*pair, "DROP") for pair in sorted(self.cuts())])
@@ -341,6 +350,93 @@ class FullDisk(Repeated):
         world.host(self.node).disk.free()
 
 
+class FlipBit(Fault):
+    lane = "machines"
+    says = "A bit flips in a file of the node, which is running, stopped or killed. At the end the node restarts."
+    least_nodes = 3
+    corrupts = True
+    truncates = False
+
+    def draw(self, random):
+        # Always the same minority, because other faults can delay a repair for any time.
+        self.node = random.choice(self.nodes[len(self.nodes) // 2 + 1:])
+        self.seed = random.getrandbits(32)
+        self.aim(random.choice([*FILES, NEWEST, NEWEST, "any segment", "snapshot"]), random.choice(["running", "stopped", "killed"]))
+
+    def aim(self, kind, state):
+        self.kind, self.state = kind, state
+        self.target = f"node {self.node}, {state}, {kind}"
+
+    def down(self):
+        return set() if self.state == "running" else {self.node}
+
+    def keeps_down(self, node):
+        return node == self.node
+
+    def begin(self, world):
+        host = world.host(self.node)
+        if self.state == "stopped":
+            host.shut_down()
+        elif self.state == "killed":
+            host.kill()
+        self.corruption = world.corruptions.inflict(host, self.kind, self.truncates, self.seed)
+
+    def end(self, world):
+        host = world.host(self.node)
+        world.ends += [(time.monotonic(), self.node, status) for status in host.ended() if status not in (0, -signal.SIGTERM)]
+        world.corruptions.restart(host, self.corruption)
+
+
+class Truncate(FlipBit):
+    says = "A file of the node, which is running, stopped or killed, loses its end. At the end the node restarts."
+    truncates = True
+
+
+class LostTail(FlipBit):
+    says = "The node's WAL loses writes that a minority has missed. Then the node reaches only that minority."
+    LAG_SECONDS, LOST_BATCHES = 2, 100
+
+    def draw(self, random):
+        super().draw(random)
+        others = random.sample(self.others(), len(self.nodes) - 1)
+        self.lagging, self.intact = sorted(others[:len(others) // 2]), sorted(others[len(others) // 2:])
+        self.target = f"node {self.node}, with {' '.join(map(str, self.lagging))}"
+
+    def cuts(self):
+        return between([self.node, *self.lagging], self.intact)
+
+    def down(self):
+        return {self.node}
+
+    def begin(self, world):
+        host = world.host(self.node)
+        world.network.set(self, [rule(*pair, "DROP") for pair in sorted(between(self.lagging, [self.node, *self.intact]))])
+        time.sleep(self.LAG_SECONDS)
+        host.kill()
+        Fault.begin(self, world)
+        world.corruptions.restart(host, world.corruptions.inflict(host, NEWEST, True, self.seed, self.LOST_BATCHES))
+
+    def end(self, world):
+        world.network.clear(self)
+
+
+class Upgrade(Fault):
+    lane = "upgrade"
+    says = "The node shuts down, and starts with the new program."
+
+    def __init__(self, node):
+        self.node, self.target = node, f"node {node}"
+
+    def down(self):
+        return {self.node}
+
+    def begin(self, world):
+        world.host(self.node).install(MARTLET)
+
+    def end(self, world):
+        """`World.revive` starts the node, once it has exited and no other fault keeps it down."""
+
+
 class Remove(Repeated):
     lane = "members"
     says = "The node is removed from the cluster. Then it joins again with an empty disk, and takes its share."
@@ -381,4 +477,5 @@ FAULTS = {
     "isolate": Isolate, "halves": Halves, "one-way": OneWay, "bridge": Bridge, "ring": Ring, "alone": Alone,
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
-    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split, "zone": Zone}
+    "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split, "zone": Zone,
+    "flip-bit": FlipBit, "truncate": Truncate, "lost-tail": LostTail}

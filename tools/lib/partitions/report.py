@@ -50,6 +50,7 @@ class Report:
     def text(self):
         """The verdict for a terminal."""
         outcome, lines = self.outcome, []
+        versions, corruptions = self.world.versions, self.world.corruptions
         missing = outcome["done"] - self.answers.done_count
         for number, fault in enumerate(self.violations(), 1):
             lines += [f"wrong answer {number}: {fault['text']}", *(f"    {line}" for line in fault["history"])]
@@ -60,6 +61,9 @@ class Report:
             *lines, "",
             f"operations       {outcome['done']:,} done, {outcome['refused']:,} refused, {outcome['unknown']:,} unknown",
             *([f"messages         {outcome['deliveries']:,} delivered"] if outcome.get("deliveries") else []),
+            *([f"feature version  {versions.old} at the start, {versions.new} from {versions.risen_at - self.world.start:.1f} s"]
+              if versions else []),
+            *([f"corrupted        {corruptions.summary()}"] if corruptions.done else []),
             f"-UNCERTAIN       {sum(n for (_, text), n in self.answers.errors.items() if text.startswith('UNCERTAIN')):,} replies",
             f"longest pause    {self.pause.seconds:.1f} s without a confirmed write while a majority could talk, "
             f"at {self.pause.begin:.1f} s",

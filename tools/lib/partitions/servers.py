@@ -29,17 +29,31 @@ class Host:
         self.commands = []
         # Where the output of the last process that was started begins in its file.
         self.log_start = 0
+        # Whether the processes were asked to exit for an upgrade.
+        self.is_upgrading = False
         self.clock = path / f"clock-{number}"
         self.set_clock(0)
         self.environment = dict(os.environ, LD_PRELOAD=str(clock_library), CLOCK_FILE=str(self.clock))
 
     def start(self):
+        self.is_upgrading = False
         for name, command in self.commands:
             with open(self.path / f"{name}.log", "ab") as log:
                 self.log_start = log.tell()
                 self.processes.append(subprocess.Popen(
                     command_on(self.number, *command), cwd=self.disk.point, env=self.environment,
                     stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+
+    def install(self, program):
+        """Replaces the program, and asks the running one to exit."""
+        self.commands = [(name, [program, *command[1:]]) for name, command in self.commands]
+        self.is_upgrading = True
+        self.signal(signal.SIGTERM)
+
+    def shut_down(self):
+        self.signal(signal.SIGTERM)
+        for process in self.processes:
+            process.wait(WELL_SECONDS)
 
     def signal(self, number):
         for process in self.processes:
@@ -49,7 +63,8 @@ class Host:
         """Returns when the processes stand still: the thread that gets the signal may first have to end a write."""
         self.signal(signal.SIGSTOP)
         for process in self.processes:
-            os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            if process.returncode is None:
+                os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def kill(self):
         self.signal(signal.SIGKILL)
@@ -66,9 +81,13 @@ class Host:
             end_process(process)
         self.processes = []
 
+    def log(self):
+        """The output since the last start."""
+        return (self.path / f"{self.commands[0][0]}.log").read_bytes()[self.log_start:]
+
     def was_removed(self):
         """Whether its server has said, since its last start, that it is no member of the cluster any more."""
-        return b"was removed from the cluster" in (self.path / f"{self.commands[0][0]}.log").read_bytes()[self.log_start:]
+        return b"was removed from the cluster" in self.log()
 
     def set_clock(self, seconds):
         """Lets the time of day on this host be wrong by some seconds."""
@@ -96,7 +115,7 @@ class Martlet:
     # Whether a node that reaches no majority stops to lead.
     needs_majority = True
 
-    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False, has_zones=False):
+    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False, has_zones=False, program=MARTLET):
         self.hosts, self.shards_per_node = hosts, 3
         # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
         copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
@@ -105,7 +124,7 @@ class Martlet:
         for host in hosts:
             address = address_of(host.number)
             host.commands = [(f"node-{host.number}", [
-                MARTLET, "serve", "--insecure", "--node.name", f"node-{host.number}", "--node.data-dir", "data",
+                program, "serve", "--insecure", "--node.name", f"node-{host.number}", "--node.data-dir", "data",
                 "--listen.cluster", f"{address}:{CLUSTER_PORT}", "--listen.plain", f"{address}:{PLAIN_PORT}",
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
                 "--cluster.secret", "0123456789abcdef", "--cluster.seeds", seeds,
@@ -126,6 +145,29 @@ class Martlet:
             return False
         status, body = inside(1, ask, "/topology")
         return status == 200 and not {"leaving", "moving"} & set(json.loads(body))
+
+    @staticmethod
+    def health():
+        """The complaints of `martlet health --cluster`; empty when every replica is intact and has caught up."""
+        done = run(*command_on(1, MARTLET, "health", "--cluster", "--connect", f"127.0.0.1:{ADMIN_PORT}"), check=False)
+        return f"status {done.returncode}: {done.stderr}" if done.returncode else ""
+
+    @staticmethod
+    def topology(number):
+        status, body = inside(number, ask, "/topology")
+        return json.loads(body) if status == 200 else None
+
+    def replace(self, number):
+        """Asks for an emptied node to replace its former ID; whether that is complete."""
+        own, report = self.topology(number), self.topology(1)
+        if not own or not report:
+            return False
+        members = {node["id"] for node in report["nodes"] if node.get("name") == f"node-{number}"}
+        if own["node"] not in members:
+            return False
+        for former in members - {own["node"], *(leaving["node"] for leaving in report.get("leaving", []))}:
+            inside(1, lambda: ask("/departures", body=json.dumps({"node": former, "successor": own["node"]})))
+        return len(members) == 1
 
     @staticmethod
     def remove(number):

@@ -3,15 +3,18 @@ import contextlib
 import functools
 import json
 import shutil
+import signal
 import subprocess
 import threading
 import time
 
 import containers
 import disks
+import released_programs
 from harness import MARTLET, end_process, folder, wait_until
-from partitions import network, schedule, stale_readers, subscribers
+from partitions import network, schedule, stale_readers, subscribers, upgrade
 from partitions.answers import Answers
+from partitions.corruption import Corruptions
 from partitions.faults import FAULTS
 from partitions.servers import CLUSTER_PORT, PLAIN_PORT, TARGETS, WELL_SECONDS, Host, clock_library, compiler
 
@@ -47,6 +50,9 @@ class World:
         self.departures = []
         # At the end of a run in which copies move.
         self.shard_count = None
+        self.corruptions = Corruptions(target)
+        # In a run with an upgrade.
+        self.versions = None
         self.is_over = threading.Event()
 
     def host(self, number):
@@ -83,14 +89,16 @@ class World:
 
     def revive(self):
         """Starts what has ended by itself, as an operator's system would."""
+        self.corruptions.replace_emptied()
         for host in self.hosts:
             statuses = host.ended()
-            if statuses and not any(host.number in entry.fault.down() for entry in self.active):
+            if statuses and not any(entry.fault.keeps_down(host.number) for entry in self.active):
                 if min(statuses) >= 0 and host.was_removed():
                     self.renewed.append(host.number)
                     self.departures.append((time.monotonic(), host.number))
                     shutil.rmtree(host.disk.point / "data")
-                else:
+                # A process that has only just started has no signal handler yet.
+                elif not (host.is_upgrading and set(statuses) <= {0, -signal.SIGTERM}):
                     self.ends += [(time.monotonic(), host.number, status) for status in statuses]
                 host.stop()
                 time.sleep(RESTART_SECONDS)
@@ -116,8 +124,15 @@ class World:
     def wait_well(self):
         def is_well():
             self.revive()
-            return self.target.is_well()
+            return not any(host.is_upgrading for host in self.hosts) and self.corruptions.replace_emptied() and self.target.is_well()
         wait_until(is_well, WELL_SECONDS, "the cluster is well")
+
+    def wait_rebuilt(self):
+        def is_rebuilt():
+            time.sleep(0.5)
+            self.revive()
+            return not self.target.health()
+        wait_until(is_rebuilt, WELL_SECONDS, lambda: f"every replica is intact and has caught up: {self.target.health()}")
 
     def heal(self):
         for entry in list(self.active):
@@ -196,18 +211,28 @@ class Workload:
                 f"martlet workload ended with status {self.process.returncode}: {self.complaints()}") from None
 
 
-def run(count, seconds, seed, target, durability, faults, kinds=None, only_cluster=False, tell=print, keep=None, bug=None, **lengths):
+def run(count, seconds, seed, target, durability, faults, kinds=None, only_cluster=False, tell=print, keep=None, bug=None,
+        release=None, planned=None, **lengths):
     """A whole run. Returns the world as it was, the workload's verdict, and what clients got.
 
-    The nodes' logs and the whole history stay in the folder `keep`, if there is one. `lengths` are those of `schedule.plan`.
+    The nodes' logs and the whole history stay in the folder `keep`, if there is one. `lengths` are those of `schedule.plan`,
+    unless the faults are already `planned`. With a `release`, the cluster starts on it and is upgraded.
     """
     options = {"moves_copies": True} if any(FAULTS[name].moves_copies for name in faults) else {}
     if bug:
         options["allows_debug"] = True
     if "zone" in faults:
         options["has_zones"] = True
+    if release:
+        options["program"] = released_programs.program_of(release)
+    corrupts = any(FAULTS[name].corrupts for name in faults)
     with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability, **options) as made:
-        planned = schedule.plan(seed, seconds, count, faults, **lengths)
+        planned = planned or schedule.plan(seed, seconds, count, faults, **lengths)
+        if release:
+            made.versions = upgrade.FeatureVersions(made.target, release, made.is_over)
+            planned = planned + upgrade.plan(seed, seconds, made.nodes)
+        if corrupts:
+            made.corruptions.prepare()
         workload = Workload(made.target, seed, path, kinds, only_cluster)
         traffic = readers = None
         try:
@@ -222,12 +247,20 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             made.play(planned, seconds, workload, tell)
             made.heal()
             made.wait_well()
+            if release:
+                made.versions.finish()
+            for corruption in made.corruptions.done:
+                tell(str(corruption))
+            if release or corrupts:
+                made.wait_rebuilt()
             made.end = time.monotonic()
             if "moves_copies" in options:
                 made.shard_count = made.target.shard_count()
                 tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
-            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures) if traffic else []
+            since = made.versions.subscribers_survive_from() if release else 0
+            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures, since) if traffic else []
+            wrong += made.corruptions.violations()
             if readers:
                 wrong += readers.finish()
                 tell(f"{readers.read_count} reads allowed staleness, and {readers.stale_count} of them were stale")
