@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What each release has written opens whole, and a cluster of it is upgraded node by node, and back, under load."""
+import concurrent.futures
 import json
 import platform
 import subprocess
@@ -15,9 +16,9 @@ import observing_scripts
 from harness import MARTLET, Skip, Suite, admin, client_of, cluster, folder, wait_until
 from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIPT_LOG, approach_limits, archive_of, check_level_15,
                       contents, fill, fill_level_15, program_of, server)
-
-# The apply level of this release.
-LEVEL = 16
+from released_programs import LEVEL
+from test_spread import client_of as patient_client_of, key_counts, spread
+from test_spread_combinations import leader_of
 
 suite = Suite("upgrades")
 
@@ -330,6 +331,60 @@ def mixed_scripts(release):
         goal = total("martlet_state_checks") + 2 * 3 * 3
         wait_until(lambda: has_diverged() or total("martlet_state_checks") >= goal, 30, "the replicas are compared")
         assert not has_diverged() and total("martlet_state_differences") == 0
+
+
+@suite.test_each("3b352e21")
+def mixed_spread(release):
+    """spread keys and held locks move between its nodes and this release's, whichever leads the move, and after the upgrade"""
+    old = harness.MARTLET = program_of(release)
+    with cluster(3, [*harness.CALM, "cluster.shards=3", "cluster.shards-per-node=0", "journal.segment-size=4mb"]) as nodes:
+        nodes.hold_leaders()
+        counters, locks = ([f"app:{kind}:{number}" for number in range(30)] for kind in ("counter", "lock"))
+
+        def on_locks(client, command, *words):
+            return [client.execute_command(command, lock, *words) for lock in locks]
+
+        def move(change):
+            clients = [patient_client_of(nodes, number) for number in (1, 2, 3)]
+            tokens = on_locks(clients[0], "LOCK.ACQUIRE", "holder", "PX", 3_600_000)
+            count = int(clients[0].get(counters[0]) or 0)
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                moving, is_over = pool.submit(spread, nodes, change, "app:"), False
+                while not is_over:
+                    is_over = moving.done()
+                    for client in clients:
+                        count += 1
+                        pipeline = client.pipeline()
+                        pipeline.execute_command("LOCK.GUARD", locks[count % 30], tokens[count % 30])
+                        for counter in counters:
+                            pipeline.incr(counter)
+                        assert pipeline.execute()[1:] == [count] * 30
+                        assert on_locks(client, "LOCK.ACQUIRE", "rival", "PX", 3_600_000) == [None] * 30
+                moving.result()
+            assert on_locks(clients[1], "LOCK.RELEASE", "holder") == [1] * 30
+            later = on_locks(clients[2], "LOCK.ACQUIRE", "rival", "PX", 3_600_000)
+            assert all(first < second for first, second in zip(tokens, later, strict=True)), (tokens, later)
+            assert on_locks(clients[0], "LOCK.RELEASE", "rival") == [1] * 30
+            wait_until(lambda: sum(counts := key_counts(nodes)) == 30 and counts.count(0) == (0 if change == "--add" else 2), 20,
+                       lambda: f"the keys have moved: {key_counts(nodes)}")
+
+        # The leader of the first shard coordinates a move. This one stays old, and its restart passes that role to a new node.
+        last = leader_of(nodes, 0)
+        for number in {1, 2, 3} - {last}:
+            install(nodes, MARTLET, number)
+        for is_coordinator_old in (True, False):
+            if not is_coordinator_old:
+                install(nodes, old, last)
+            nodes.wait_settled()
+            assert (leader_of(nodes, 0) == last) == is_coordinator_old
+            assert levels(nodes, last % 3 + 1)["nodes"] == {RELEASES[release], LEVEL}
+            move("--add")
+            move("--remove")
+        move("--add")
+        install(nodes, MARTLET, last)
+        nodes.wait_settled()
+        wait_until(lambda: levels(nodes).get("shards") == {LEVEL}, 20, "the shards reach the new level")
+        move("--remove")
 
 
 @suite.test_each("d4810a9", "55923c3")
