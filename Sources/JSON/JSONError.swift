@@ -10,6 +10,12 @@ package struct JSONError: Error, Equatable, Sendable {
         JSONError("invalid JSON at offset \(offset): \(reason)")
     }
 
+    @inline(never)
+    static func textTooDeep(at offset: Int) -> JSONError {
+        JSONError(
+            "invalid JSON at offset \(offset): more than \(JSONLimits.depth) levels of nesting")
+    }
+
     static func invalidPath(_ reason: StaticString, at offset: Int) -> JSONError {
         JSONError("invalid path at offset \(offset): \(reason)")
     }
@@ -20,7 +26,8 @@ package struct JSONError: Error, Equatable, Sendable {
 
     package static let tooDeep = JSONError(
         "the document would be nested more than \(JSONLimits.depth) levels deep")
-    static let pathTooLong = JSONError("the path exceeds \(JSONLimits.pathByteCount >> 10) KiB")
+    package static let pathTooLong = JSONError(
+        "the path exceeds \(JSONLimits.pathByteCount >> 10) KiB")
     static let pathTooDeep = JSONError(
         "the path is nested more than \(JSONLimits.pathDepth) levels deep")
     package static let documentTooLarge = JSONError(

@@ -12,6 +12,9 @@ package struct WorkMeter: Sendable {
     package let pauseLimit: Int
     private var inputByteCount = 0
 
+    @inline(__always)
+    private var limit: Int { JSONLimits.baseWork + inputByteCount * JSONLimits.workPerByte }
+
     package init(pauseLimit: Int = .max) { self.pauseLimit = pauseLimit }
 
     /// Raises the limit for an input of this size.
@@ -22,12 +25,15 @@ package struct WorkMeter: Sendable {
         guard work + byteCount <= pauseLimit else { throw .paused }
     }
 
+    /// Refuses a command that is certain to be charged at least `units` before it admits more input.
+    func require(_ units: Int) throws(JSONError) {
+        guard work + units <= limit else { throw .tooMuchWork }
+    }
+
     @inline(__always)
     package mutating func charge(_ units: Int) throws(JSONError) {
         work += units
         guard work <= pauseLimit else { throw .paused }
-        guard work <= JSONLimits.baseWork + inputByteCount * JSONLimits.workPerByte else {
-            throw .tooMuchWork
-        }
+        guard work <= limit else { throw .tooMuchWork }
     }
 }

@@ -78,6 +78,57 @@ import Testing
         expect(nested.commonWork, atMost: 32 << 20)
     }
 
+    /// The parser would stop at the first element.
+    @Test(
+        "a large value's nesting is checked before it is parsed",
+        arguments: [
+            ("SET k $", 128), ("SET k $.a", 127), ("SET k $..b", 126), ("MERGE k $.o.c", 126),
+            ("MSET k $.a", 127), ("ARRAPPEND k $.a", 126), ("ARRINSERT k $..a 0", 126),
+            ("ARRINDEX k $.a", 128), ("MSET k $..b", 126),
+        ])
+    func largeValue(command: String, depth: Int) {
+        func reply(first: String, depth: Int, level: UInt16 = ApplyLevel.pathFilters) -> String {
+            var runner = makeRunner()
+            runner.context.level = level
+            runner.run(#"JSON.SET k $ '{"a":[],"o":{"b":0}}'"#)
+            return runner.run("JSON.\(command)", [padded(first: first, depth: depth)]).text
+        }
+        expect(reply(first: "x", depth: depth).contains("128 levels"))
+        expect(reply(first: "x", depth: depth, level: ApplyLevel.json).contains("expected a value"))
+        expect(!reply(first: "0", depth: depth - 1).hasPrefix("-"))
+    }
+
+    @Test(
+        "a large value is too deep only where it would be written",
+        arguments: [
+            ("SET k $.x.y", [], "$-1\r\n"), ("SET k $.a.a", ["NX"], "$-1\r\n"),
+            ("SET k $..a", [], "+OK\r\n"), ("ARRAPPEND k $.a", [], "*1\r\n$-1\r\n"),
+        ] as [(String, [String], String)])
+    func unusedTarget(command: String, options: [String], expected: String) {
+        var runner = makeRunner()
+        runner.context.level = ApplyLevel.pathFilters
+        runner.run(#"JSON.SET k $ '{"a":{"a":0}}'"#)
+        let words = [padded(first: "0", depth: 126)] + options.map { Array($0.utf8) }
+        let reply = runner.run("JSON.\(command)", words).text
+        expect(reply, equals: expected)
+    }
+
+    @Test("an oversized merge is refused before it is built") func largeMerge() {
+        var runner = makeRunner()
+        runner.context.level = ApplyLevel.pathFilters
+        runner.run("JSON.SET k $", [array(of: 1000)])
+        let patch = Array("{\"a\":\"\(String(repeating: "x", count: 600_000))\"}".utf8)
+        let outcome = runner.run("JSON.MERGE k $[*]", [patch])
+        expect(outcome.text.contains("512 MiB"))
+        expect(outcome.commonWork, atMost: 8 << 20)
+    }
+
+    /// A large array whose second element has this depth.
+    private func padded(first: String, depth: Int) -> [UInt8] {
+        let deep = String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
+        return Array("[\(first),\(String(repeating: " ", count: 256 << 10))\(deep)]".utf8)
+    }
+
     @Test("no write nests a document more than 128 levels deep") func depth() {
         var runner = makeRunner()
         let deep = String(repeating: "[", count: 127) + String(repeating: "]", count: 127)

@@ -89,11 +89,26 @@ struct JSONCall {
     /// Refuses a path that is past a limit before any of the command's other paths is parsed.
     func precheck(
         pathsAt indices: some Sequence<Int>, of request: borrowing Request,
-        _ context: borrowing ExecutionContext
+        _ context: inout ExecutionContext
     ) throws(CommandError) {
         guard context.level >= ApplyLevel.pathFilters else { return }
+        var byteCount = 0
         for index in indices {
-            do { try JSONPath.precheck(request[index]) } catch { throw CommandError(error) }
+            guard request[index].count <= JSONLimits.pathByteCount else {
+                throw CommandError(JSONError.pathTooLong)
+            }
+            byteCount += request[index].count
+        }
+        try context.willWork(byteCount * JSONPath.workPerByte)
+        for index in indices {
+            do { try JSONPath.precheck(request[index]) } catch {
+                // Otherwise the parser's charge covers the check, in which only regular expressions are costly.
+                let hasPattern = indices.contains {
+                    request[$0].occurrences(of: UInt8(ascii: "~")) > 0
+                }
+                context.report.add(commonWork: byteCount * (hasPattern ? JSONPath.workPerByte : 1))
+                throw CommandError(error)
+            }
         }
     }
 

@@ -29,7 +29,7 @@ extension JSONCommands {
     ) throws(CommandError) {
         var call = try JSONCall(request, &context)
         let (layout, indices) = try getOptions(request)
-        if indices.count > 1 { try call.precheck(pathsAt: indices, of: request, context) }
+        if indices.count > 1 { try call.precheck(pathsAt: indices, of: request, &context) }
         var paths: [(index: Int, path: JSONPath)] = []
         for index in indices {
             paths.append((index, try call.path(at: index, of: request, &context)))
@@ -86,17 +86,25 @@ extension JSONCommands {
         for (earlier, later) in zip(order, order.dropFirst()) {
             isRepeated[later] = request[paths[earlier].index].equals(request[paths[later].index])
         }
-        var object: [UInt8] = []
+        var (members, byteCount) = ([(name: [UInt8], value: JSONExcerpt)](), 0)
         for ((index, path), isRepeated) in zip(paths, isRepeated) where !isRepeated {
             guard let value = try value(at: path, isLegacy: isLegacy, in: &document) else {
                 throw .noMatch(at: index, of: request)
             }
-            if paths.count == 1 { return value }
-            guard object.count + value.count <= JSONLimits.byteCount else { throw .replyTooLarge }
+            if paths.count == 1 { return value.copy(from: document.text) }
+            byteCount += value.byteCount
+            guard byteCount <= JSONLimits.byteCount else { throw .replyTooLarge }
+            let name = JSONString.encode(request[index])
+            byteCount += name.count + 2
+            members.append((name, value))
+        }
+        var object: [UInt8] = []
+        object.reserveCapacity(byteCount + 1)
+        for (name, value) in members {
             object.append(UInt8(ascii: object.isEmpty ? "{" : ","))
-            object += JSONString.encode(request[index])
+            object += name
             object.append(UInt8(ascii: ":"))
-            object += value
+            object += value.copy(from: document.text)
         }
         object.append(UInt8(ascii: "}"))
         return object
@@ -104,33 +112,44 @@ extension JSONCommands {
 
     /// An array of all matches, or with `isLegacy` the first match, if any.
     private static func value(at path: JSONPath, isLegacy: Bool, in document: inout JSONDocument)
-        throws(JSONError) -> [UInt8]?
+        throws(JSONError) -> JSONExcerpt?
     {
         let nodes = try document.select(path)
-        guard isLegacy else { return try document.array(of: nodes) }
+        guard isLegacy else { return try document.excerpt(arrayOf: nodes) }
         guard let first = nodes.first else { return nil }
-        return try document.copy(document.range(of: first))
+        return try document.excerpt(document.range(of: first))
     }
 
     static let mget: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         var call = try JSONCall(request, &context)
         let path = try call.path(at: request.count - 1, of: request, &context)
-        var results = JSONResults()
+        var (results, byteCount) = ([JSONExcerpt?](), 0)
         for index in 1..<request.count - 1 {
             let place = context.locate(request[index], in: keyspace)
-            guard place.type == .json else {
-                try call.run(&context) { meter throws(JSONError) in
-                    try results.append(.null, meter: &meter)
+            var found: JSONExcerpt?
+            if place.type == .json {
+                found = try call.open(at: place, in: keyspace, &context) {
+                    document throws(JSONError) in
+                    try value(at: path, isLegacy: path.isLegacy, in: &document)
                 }
-                continue
             }
-            try call.open(at: place, in: keyspace, &context) { document throws(JSONError) in
-                let found = try value(at: path, isLegacy: path.isLegacy, in: &document)
-                try results.append(found.map(JSONReply.text) ?? .null, meter: &document.meter)
+            byteCount += found?.byteCount ?? 0
+            try call.run(&context) { meter throws(JSONError) in
+                try meter.charge(ExecutionContext.workOfReplyItem)
+                guard byteCount <= JSONLimits.byteCount else { throw .replyTooLarge }
+            }
+            results.append(found)
+        }
+        reply.array(results.count)
+        for (index, result) in zip(1..., results) {
+            switch result {
+            case nil: reply.null()
+            case .copied(let text)?: reply.bulk(text)
+            case let excerpt?:
+                let place = keyspace.locate(request[index], slot: context.slot, now: context.now)
+                reply.bulk(excerpt.copy(from: keyspace.bytes(at: place)))
             }
         }
-        reply.array(results.all.count)
-        for result in results.all { result.write(to: &reply) }
     }
 
     // MARK: JSON.RESP

@@ -105,6 +105,7 @@ extension JSONCommands {
     static let arrindex: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         guard request.count <= 6 else { throw .syntax }
         var call = try JSONCall(request, &context)
+        try JSONPrecheck.check(operandOf: request, &context)
         let value = try call.value(request[3], &context)
         let start = request.count > 4 ? Int(try request[4].integerArgument()) : 0
         let stop = request.count > 5 ? Int(try request[5].integerArgument()) : 0

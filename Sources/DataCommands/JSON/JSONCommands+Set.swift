@@ -6,7 +6,13 @@ import RESP
 
 /// The commands that create documents, and that replace or remove whole values.
 extension JSONCommands {
-    private enum Condition { case none, isAbsent, isPresent }
+    private enum Condition {
+        case none, isAbsent, isPresent
+
+        func allows(_ targets: JSONDocument.Targets) -> Bool {
+            self != (targets.existing.isEmpty ? .isPresent : .isAbsent)
+        }
+    }
 
     private static let notAtRoot = CommandError("ERR new objects must be created at the root")
     private static let noElement = CommandError("ERR index out of bounds")
@@ -18,7 +24,10 @@ extension JSONCommands {
         guard JSONPath.isRoot(request[2]) else {
             return try setPath(condition, &keyspace, request, &context, &reply)
         }
-        try context.willDo(commonWork: request[3].count * JSONScanner.workPerByte)
+        try context.willDo(commonWork: request[3].count &* JSONScanner.workPerByte)
+        if request[3].count >= JSONPrecheck.minimumByteCount {
+            try JSONPrecheck.check(document: request[3], context)
+        }
         let rewritten: [UInt8]?
         do throws(JSONError) {
             rewritten = try JSONScanner.scan(request[3]).rewritten
@@ -65,6 +74,11 @@ extension JSONCommands {
     ) throws(CommandError) {
         var call = try JSONCall(request, &context)
         let path = try call.path(at: 2, of: request, &context)
+        try JSONPrecheck.check(valuesAt: 3..<4, of: request, in: keyspace, &context) {
+            document, path throws(JSONError) in
+            let targets = try document.targets(of: path)
+            return condition.allows(targets) ? try document.depth(of: targets) : 0
+        }
         let value = try call.value(request[3], &context)
         var place = try context.locate(request[1], of: .json, in: keyspace)
         guard place.isPresent else {
@@ -74,8 +88,7 @@ extension JSONCommands {
         var splices = try call.open(at: place, in: keyspace, &context) {
             document throws(JSONError) in
             let targets = try document.targets(of: path)
-            let isAllowed = condition != (targets.existing.isEmpty ? .isPresent : .isAbsent)
-            return isAllowed ? try document.set(value, at: targets) : JSONSplices()
+            return condition.allows(targets) ? try document.set(value, at: targets) : JSONSplices()
         }
         if splices.isEmpty, condition == .none, namesElement(request[2]) { throw noElement }
         try call.commit(&splices, of: request, at: &place, in: &keyspace, &context)
@@ -94,7 +107,8 @@ extension JSONCommands {
     static let mset: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         guard request.count % 3 == 1 else { throw .wrongArgumentCount("json.mset") }
         var call = try JSONCall(request, &context)
-        try call.precheck(pathsAt: stride(from: 2, to: request.count, by: 3), of: request, context)
+        try call.precheck(pathsAt: stride(from: 2, to: request.count, by: 3), of: request, &context)
+        try JSONPrecheck.check(triplesOf: request, &context)
         // The sort is stable.
         let order = stride(from: 1, to: request.count, by: 3).sorted {
             request[$0].order(to: request[$1]) < 0
@@ -103,7 +117,10 @@ extension JSONCommands {
         var staged: [(keyIndex: Int, text: [UInt8])] = []
         for index in order {
             let path = try call.path(at: index + 1, of: request, &context)
-            let value = try call.value(request[index + 2], &context)
+            let isLarge =
+                request[index + 2].count >= JSONPrecheck.minimumByteCount
+                && context.level >= ApplyLevel.pathFilters
+            let small = isLarge ? nil : try call.value(request[index + 2], &context)
             if staged.last.map({ request[$0.keyIndex].equals(request[index]) }) != true {
                 let place = try context.locate(request[index], of: .json, in: keyspace)
                 var former: [UInt8] = []
@@ -114,6 +131,11 @@ extension JSONCommands {
                 staged.append((index, former))
             }
             let text = staged[staged.count - 1].text
+            if isLarge, !text.isEmpty {
+                try JSONPrecheck.check(
+                    request[index + 2], at: path, in: text.span, of: call, &context)
+            }
+            let value = if let small { small } else { try call.value(request[index + 2], &context) }
             guard !path.isRoot else {
                 staged[staged.count - 1].text = value.text
                 continue
@@ -140,6 +162,9 @@ extension JSONCommands {
     static let merge: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var call = try JSONCall(request, &context)
         let path = try call.path(at: 2, of: request, &context)
+        try JSONPrecheck.check(valuesAt: 3..<4, of: request, in: keyspace, &context) {
+            document, path throws(JSONError) in try document.depth(of: document.targets(of: path))
+        }
         let patch = try call.value(request[3], &context)
         var place = try context.locate(request[1], of: .json, in: keyspace)
         guard place.isPresent else {

@@ -50,6 +50,13 @@ extension JSONCommands {
         _ request: borrowing Request, _ context: inout ExecutionContext, _ reply: inout ReplyWriter
     ) throws(CommandError) {
         var call = try JSONCall(request, &context)
+        try JSONPrecheck.check(
+            valuesAt: firstValue..<request.count, of: request, in: keyspace, &context
+        ) {
+            document, path throws(JSONError) in
+            let nodes = try document.select(path)
+            return document.depth(ofElementsIn: nodes)
+        }
         var values: [JSONValue] = []
         for position in firstValue..<request.count {
             values.append(try call.value(request[position], &context))
@@ -92,6 +99,7 @@ extension JSONCommands {
     static let strappend: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         guard request.count <= 4 else { throw .syntax }
         var call = try JSONCall(request, &context)
+        try JSONPrecheck.check(operandOf: request, &context)
         let value = try call.value(request[request.count - 1], &context)
         guard value.kind == .string else {
             throw CommandError("ERR the value is not a JSON string")
@@ -136,6 +144,7 @@ extension JSONCommands {
     ) -> WriteBody {
         { keyspace, request, context, reply throws(CommandError) in
             var call = try JSONCall(request, &context)
+            try JSONPrecheck.check(operandOf: request, &context)
             let value = try call.value(request[3], &context)
             guard value.kind == .number else {
                 throw CommandError("ERR the value is not a JSON number")

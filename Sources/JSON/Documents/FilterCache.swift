@@ -21,9 +21,12 @@ struct FilterCache {
         verdicts = Array(repeating: Verdicts(), count: path.sharesWork ? path.filterCount : 0)
     }
 
+    func hasVerdicts(ofFilter number: Int) -> Bool {
+        number < verdicts.count && !verdicts[number].byOffset.isEmpty
+    }
+
     func verdict(ofFilter number: Int, on node: JSONNode) -> Bool? {
-        guard number < verdicts.count, !verdicts[number].byOffset.isEmpty else { return nil }
-        return verdicts[number].byOffset[node.start]
+        hasVerdicts(ofFilter: number) ? verdicts[number].byOffset[node.start] : nil
     }
 
     /// Filters that are nested behind `..` would otherwise take exponential time. The evaluations so far have paid for the table.

@@ -26,6 +26,20 @@ extension JSONDocument {
         return Targets(existing: existing, parents: existing.isEmpty ? objects : [], name: name)
     }
 
+    /// How many containers enclose the deepest place that a value would be written to; 0 if there is none.
+    package mutating func depth(of targets: Targets) throws(JSONError) -> Int {
+        guard targets.existing.count != 1 else { return targets.existing[0].depth }
+        let added = targets.parents.reduce(0) { max($0, $1.depth + 1) }
+        return try outermost(targets.existing).reduce(added) { max($0, $1.node.depth) }
+    }
+
+    /// The same for new elements of the arrays among `nodes`.
+    package func depth(ofElementsIn nodes: [JSONNode]) -> Int {
+        var depth = 0
+        for node in nodes where kind(of: node) == .array { depth = max(depth, node.depth + 1) }
+        return depth
+    }
+
     package mutating func set(_ value: JSONValue, at targets: Targets) throws(JSONError)
         -> JSONSplices
     {
@@ -48,9 +62,19 @@ extension JSONDocument {
         }
         var splices = JSONSplices()
         // A single target needs no scan to its end.
-        for node in targets.existing.count == 1
-            ? [first] : try outermost(targets.existing).map(\.node)
-        {
+        let nodes =
+            targets.existing.count == 1 ? [first] : try outermost(targets.existing).map(\.node)
+        if sharesWork, nodes.count * patch.text.count > JSONLimits.byteCount {
+            // Each target ends up with at least what the patch makes of nothing. A part of that is a lower bound too.
+            var (least, trial) = ([UInt8](), meter)
+            do {
+                try MergePatch.apply(patch.text.span, to: Span(), into: &least, meter: &trial)
+            } catch {
+                if error == .paused { throw error }
+            }
+            guard nodes.count * least.count <= JSONLimits.byteCount else { throw .documentTooLarge }
+        }
+        for node in nodes {
             guard node.depth + patch.depth <= JSONLimits.depth else { throw .tooDeep }
             try merge(patch.text.span, into: node, &splices)
             guard splices.insertedByteCount <= JSONLimits.byteCount else { throw .documentTooLarge }

@@ -13,6 +13,15 @@ extension JSONDocument {
         return verdict
     }
 
+    /// Refuses the filters among `selectors` if even their shortest evaluation on each child is too much work.
+    func requireWork(of selectors: [JSONPath.Selector], childCount: Int) throws(JSONError) {
+        var work = 0
+        for case .filter(_, let number) in selectors {
+            work += (filterCache.hasVerdicts(ofFilter: number) ? 1 : 4) * WorkMeter.nodeWork
+        }
+        try meter.require(work * childCount)
+    }
+
     private mutating func matches(_ filter: JSONPath.Filter, _ node: JSONNode) throws(JSONError)
         -> Bool
     {

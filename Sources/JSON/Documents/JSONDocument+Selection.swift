@@ -11,25 +11,27 @@ extension JSONDocument {
 
     /// The texts of `nodes` as a JSON array.
     package mutating func array(of nodes: [JSONNode]) throws(JSONError) -> [UInt8] {
+        try excerpt(arrayOf: nodes).copy(from: text)
+    }
+
+    /// Checks and charges ``array(of:)``, but leaves the copying to the caller.
+    package mutating func excerpt(arrayOf nodes: [JSONNode]) throws(JSONError) -> JSONExcerpt {
         let ranges = try ranges(of: nodes)
         let byteCount = ranges.reduce(2) { $0 + $1.count + 1 }
         guard byteCount <= JSONLimits.byteCount else { throw .replyTooLarge }
         try meter.charge(byteCount)
-        var array: [UInt8] = []
-        array.reserveCapacity(byteCount)
-        array.append(ASCII.openBracket)
-        for range in ranges {
-            if array.count > 1 { array.append(ASCII.comma) }
-            array.append(copying: text.extracting(range))
-        }
-        array.append(ASCII.closeBracket)
-        return array
+        return JSONExcerpt(arrayOf: ranges, in: text)
+    }
+
+    /// The same for ``copy(_:)``.
+    package mutating func excerpt(_ range: Range<Int>) throws(JSONError) -> JSONExcerpt {
+        try meter.charge(4 * WorkMeter.nodeWork + range.count)
+        return .value(range)
     }
 
     /// A copy of a part of the text.
     package mutating func copy(_ range: Range<Int>) throws(JSONError) -> [UInt8] {
-        try meter.charge(4 * WorkMeter.nodeWork + range.count)
-        return [UInt8](copying: text.extracting(range))
+        try excerpt(range).copy(from: text)
     }
 
     package mutating func ranges(of nodes: [JSONNode]) throws(JSONError) -> [Range<Int>] {
@@ -50,11 +52,31 @@ extension JSONDocument {
                 return try select(segments[position...], amongRepeated: nodes)
             }
             try meter.charge(4 * WorkMeter.nodeWork)
+            if sharesWork, nodes.count > 1 || !hasForecast && segments[position].wildcardCount > 0 {
+                try precheck(segments[position...], from: nodes)
+            }
             var selected: [JSONNode] = []
             for node in nodes { try apply(segments[position], to: node, into: &selected) }
             nodes = selected
         }
         return nodes
+    }
+
+    /// Refuses segments that are certain to pass a limit.
+    @inline(never)
+    private mutating func precheck(_ segments: ArraySlice<JSONPath.Segment>, from nodes: [JSONNode])
+        throws(JSONError)
+    {
+        let first = segments[segments.startIndex]
+        if !first.descends {
+            try meter.require(nodes.count * first.selectors.count * WorkMeter.nodeWork)
+        }
+        guard !hasForecast, first.wildcardCount > 0 else { return }
+        hasForecast = true
+        do { try WildcardForecast.check(segments, from: nodes, in: text) } catch {
+            try chargeRefusal()
+            throw error
+        }
     }
 
     mutating func apply(
@@ -83,6 +105,9 @@ extension JSONDocument {
             if isArray, let child = try element(index, of: node) { selected.append(child) }
         default:
             let children = try children(of: node)
+            if sharesWork, children.count > 64 {
+                try requireWork(of: selectors, childCount: children.count)
+            }
             for selector in selectors {
                 let countBefore = selected.count
                 try apply(selector, to: children, ofArray: isArray, into: &selected)

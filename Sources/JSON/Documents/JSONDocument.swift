@@ -13,6 +13,9 @@ package struct JSONDocument: ~Escapable {
     /// An outline would save little of a shorter scan.
     private static var shortScanByteCount: Int { 8 << 10 }
 
+    /// Once this many children are listed, the rest are counted first.
+    private static var manyChildren: Int { 1 << 16 }
+
     package let text: Span<UInt8>
     package var meter: WorkMeter
     private let outline: JSONOutline?
@@ -22,8 +25,11 @@ package struct JSONDocument: ~Escapable {
     private var containers: [Container] = []
     /// The last container that was scanned to its end, so that its length, end and last child take one scan together.
     private var lastScanned: (start: Int, end: Int, lastChild: JSONBlocks.Child?)?
+    private var lastCountedStart = -1
     /// That of the current path.
     var sharesWork = false
+    /// A ``WildcardForecast`` is not metered, so a document gets only one.
+    var hasForecast = false
     var filterCache = FilterCache()
 
     @_lifetime(copy text)
@@ -98,11 +104,29 @@ package struct JSONDocument: ~Escapable {
         var next = firstChild(of: node)
         while let child = next {
             guard children.count < JSONLimits.nodeCount else { throw .tooManyNodes }
+            if children.count == Self.manyChildren, sharesWork { try checkChildCount(of: node) }
             try meter.charge(WorkMeter.nodeWork + child.start - child.memberStart)
             children.append(child)
             next = try sibling(after: child)
         }
         return children
+    }
+
+    /// Counts no container twice, because the scan is not metered.
+    @inline(never)
+    private mutating func checkChildCount(of node: JSONNode) throws(JSONError) {
+        guard text.count - node.start > 2 * JSONLimits.nodeCount, node.start > lastCountedStart
+        else { return }
+        lastCountedStart = node.start
+        let last = JSONBlocks.child(JSONLimits.nodeCount, in: text, from: node.start + 1)
+        if last.index < JSONLimits.nodeCount { return }
+        try chargeRefusal()
+        throw .tooManyNodes
+    }
+
+    /// An early check counts as work only if it refuses the command, so it can't push one over the limit.
+    mutating func chargeRefusal() throws(JSONError) {
+        try meter.charge(text.count / WorkMeter.skippedBytesPerUnit)
     }
 
     package mutating func childCount(of node: JSONNode) throws(JSONError) -> Int {
@@ -181,6 +205,11 @@ package struct JSONDocument: ~Escapable {
 
     private mutating func indexContainers() throws(JSONError) {
         try meter.charge(2 * text.count)
+        if text.count > 2 * JSONLimits.nodeCount,
+            try JSONNesting(of: text).containerCount > JSONLimits.nodeCount
+        {
+            throw .tooManyNodes
+        }
         var (all, open): ([Container], [Int]) = ([], [])
         var offset = 0
         while offset < text.count {

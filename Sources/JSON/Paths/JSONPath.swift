@@ -6,6 +6,12 @@ package struct JSONPath: Equatable, Sendable {
         let selectors: [Selector]
         /// Whether the selectors apply to all descendants too, as after `..`.
         let descends: Bool
+        var wildcardCount: Int
+
+        init(selectors: [Selector], descends: Bool) {
+            (self.selectors, self.descends) = (selectors, descends)
+            wildcardCount = selectors.count { if case .wildcard = $0 { true } else { false } }
+        }
     }
 
     enum Selector: Equatable, Sendable {
@@ -57,6 +63,11 @@ package struct JSONPath: Equatable, Sendable {
 
     package var isRoot: Bool { segments.isEmpty }
 
+    /// How many containers can enclose a match.
+    package var depths: ClosedRange<Int> {
+        segments.count...segments.count + (segments.contains { $0.descends } ? JSONLimits.depth : 0)
+    }
+
     /// The path without its last segment, and that segment's name, if the path ends with one plain name.
     var parentAndName: (parent: JSONPath, name: [UInt8])? {
         guard let last = segments.last, !last.descends, last.selectors.count == 1,
@@ -76,28 +87,39 @@ extension JSONPath {
         self = try parser.path()
     }
 
-    /// Refuses a path that is too long or certainly too deep, at a small part of the cost of parsing it.
+    /// Refuses a path that is too long or too deep, or has a bad regular expression. It parses only those expressions.
     ///
     /// A command with many paths calls it for all of them before it parses the first.
     package static func precheck(_ text: Span<UInt8>) throws(JSONError) {
         guard text.count <= JSONLimits.pathByteCount else { throw .pathTooLong }
-        var (offset, openCount, negationCount) = (0, 0, 0)
+        guard text.occurrences(of: UInt8(ascii: "?")) > 0 else { return }
+        // The depth outside each open bracket or parenthesis. Only the innermost can be without a filter.
+        var outerDepths = [Int](repeating: 0, count: JSONLimits.pathDepth + 2)
+        var (offset, depth, openCount) = (0, 0, 0)
         while offset < text.count {
             let byte = text[offset]
             offset += 1
             switch Unicode.Scalar(byte) {
-            case "[", "(": openCount += 1
-            case "]", ")": openCount -= 1
+            case "[", "(":
+                openCount += 1
+                guard openCount < outerDepths.count else { throw .pathTooDeep }
+                outerDepths[openCount] = depth
+                if byte != ASCII.openBracket { depth += 1 }
+            case "]", ")": (depth, openCount) = (outerDepths[openCount], max(0, openCount - 1))
+            case ",": depth = outerDepths[openCount]
+            case "&", "|": depth = outerDepths[openCount] + 1
+            // Elsewhere, it is part of a name.
+            case "?": if openCount > 0, depth == outerDepths[openCount] { depth += 1 }
+            case "!": if text.byte(at: offset) != UInt8(ascii: "=") { depth += 1 }
+            case "~": try PathParser.checkPattern(in: text, at: offset)
             case "'", "\"":
                 while offset < text.count, text[offset] != byte {
                     offset += text[offset] == ASCII.backslash ? 2 : 1
                 }
                 offset += 1
-            default: break
+            default: continue
             }
-            negationCount = byte == UInt8(ascii: "!") ? negationCount + 1 : 0
-            // The innermost bracket need not hold a filter, and the last `!` may belong to `!=`.
-            guard openCount + negationCount <= JSONLimits.pathDepth + 1 else { throw .pathTooDeep }
+            guard depth <= JSONLimits.pathDepth else { throw .pathTooDeep }
         }
     }
 

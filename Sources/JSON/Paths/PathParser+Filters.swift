@@ -56,6 +56,17 @@ extension PathParser {
         return nil
     }
 
+    /// Parses the regular expression that follows `=~` at `offset`, if it is a literal.
+    @inline(never)
+    static func checkPattern(in text: Span<UInt8>, at offset: Int) throws(JSONError) {
+        guard text.byte(at: offset - 2) == UInt8(ascii: "=") else { return }
+        var parser = PathParser(text, level: ApplyLevel.pathFilters)
+        parser.offset = offset
+        parser.skipWhitespace()
+        guard let literal = try parser.string() else { return }
+        _ = try RegexParser.parse(literal.span)
+    }
+
     /// A literal is checked here, so that a bad one is refused whatever the document holds.
     private mutating func pattern() throws(JSONError) -> JSONPath.Operand {
         skipWhitespace()

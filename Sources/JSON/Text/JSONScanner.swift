@@ -116,11 +116,7 @@ package struct JSONScanner: ~Copyable, ~Escapable {
     @inline(__always)
     private mutating func enterContainer(at start: Int, depth: Int) throws(JSONError) -> Int {
         if depth > maximumDepth {
-            guard depth <= JSONLimits.depth else {
-                throw JSONError(
-                    "invalid JSON at offset \(start): more than \(JSONLimits.depth) levels of nesting"
-                )
-            }
+            guard depth <= JSONLimits.depth else { throw .textTooDeep(at: start) }
             maximumDepth = depth
         }
         let next = start &+ 1

@@ -27,6 +27,19 @@ extension Span<UInt8> {
         return word
     }
 
+    /// How often `byte` occurs. Compares eight bytes at a time; `byte` must not be 0.
+    package func occurrences(of byte: UInt8) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let (low, wanted) = (0x7F &* ones, UInt64(byte) &* ones)
+        var total: UInt64 = 0
+        for offset in stride(from: 0, to: count, by: 8) {
+            let difference = word(at: offset) ^ wanted
+            let found = ~((difference & low) &+ low | difference | low)
+            total &+= ((found >> 7) &* ones) >> 56
+        }
+        return Int(total)
+    }
+
     func has(_ prefix: StaticString, at offset: Int) -> Bool {
         extracting(droppingFirst: offset).extracting(first: prefix.utf8CodeUnitCount)
             .isSame(as: prefix.bytes)
