@@ -1,6 +1,6 @@
 import Expectations
 import Primitives
-import Search
+@testable import Search
 import Testing
 
 @Suite("Queries") struct QueryTests {
@@ -160,6 +160,8 @@ import Testing
         for (ending, options, reason) in [
             (String(repeating: "(", count: 256), "", "nested"),
             (String(repeating: "- ", count: 256) + "@t:{a}", "", "nested"),
+            (String(repeating: "-@n>1|", count: 256) + "*", "", "nested"),
+            ("@t:{" + String(repeating: "a|", count: 1 << 19) + "a}", "", "too expensive"),
             (String(repeating: "~(", count: 128), "", "nested"),
             (String(repeating: "@t:{$p} ", count: 256), large, "exceeds"),
         ] {
@@ -182,6 +184,49 @@ import Testing
             String(repeating: "(", count: count) + "\(condition) \(condition)"
             + String(repeating: ")", count: count)
         expect(refusal { try Catalog.request(query, "DIALECT 2") }, equals: "accepted")
+    }
+
+    @Test("the early check finds the same nesting as the parser", arguments: [1, 2])
+    func exactNesting(dialect: Int) throws {
+        var generator = SeededGenerator(seed: UInt64(dialect))
+        func choice(_ all: String...) -> String { all[generator.below(all.count)] }
+        func draw(_ depth: Int) -> String {
+            switch depth > 0 ? generator.below(5) : 0 {
+            case 0:
+                choice(
+                    "* ", "@n>=-1 ", "@n != -1 ", "@n<1&&~* ", "@n:[(1 (2]", "ismissing(@t)",
+                    #"@t:{a\}( | "}("}"#, "@t:{**'(}", "@t:{*w'(}", "@t:{w'}('}")
+            case 1: choice("-", "~") + draw(depth - 1)
+            case 2: "(" + draw(depth - 1) + ")"
+            default: draw(depth - 1) + choice("", "|", "&&", "AND ") + draw(depth - 1)
+            }
+        }
+        let level = ApplyLevel.newest
+        let definition = try IndexDefinition(words: words(Catalog.schema), level: level)
+        for _ in 0..<1000 {
+            let count = SearchLimits.queryDepth - 1 - generator.below(6)
+            let core = draw(6)
+            let text = Array(
+                (String(repeating: "(", count: count) + core + String(repeating: ")", count: count))
+                    .utf8)
+            var parser = QueryParser(
+                text, for: definition, dialect: dialect, parameters: try QueryParameters([]),
+                level: level
+            ) { _, _ in 0 }
+            let early = refusal {
+                try QueryPrecheck.checkStructure(of: text.span, dialect: dialect)
+            }
+            let exact = refusal { try parser.query() }
+            expect(early, equals: exact, "\(core)")
+        }
+    }
+
+    @Test(
+        "tags that a search doesn't look up are not limited",
+        arguments: ["-", "~", "* |", "@n!=1 |"])
+    func unplannedTags(prefix: String) throws {
+        let text = Array((prefix + "@t:{" + String(repeating: "a|", count: 1 << 19) + "a}").utf8)
+        try QueryPrecheck.checkStructure(of: text.span, dialect: 2)
     }
 
     @Test("a query's size counts its parameters") func size() {

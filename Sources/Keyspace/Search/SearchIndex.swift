@@ -222,7 +222,7 @@ package final class SearchIndex {
     private func plan(_ field: Int, _ orders: [ClosedRange<UInt64>], meter: inout WorkMeter)
         throws(SearchError) -> Plan
     {
-        try meter.spend(orders.count * 2 * Self.lookupWork)
+        try meter.spend(orders.count * Query.planningWork)
         var plan = Plan()
         for range in orders {
             let keys = BlockTreeKey(range.lowerBound, 0)...BlockTreeKey(range.upperBound, .max)

@@ -16,6 +16,9 @@ package indirect enum Query: Sendable {
     /// The keys are sorted.
     case keys([[UInt8]])
 
+    /// The work of finding the postings of one tag or range, in the units of ``WorkMeter``.
+    package static let planningWork = 512
+
     /// Bounds that are exclusive have been moved inward already.
     static func numbers(field: Int, from lowest: Double, to highest: Double) -> Query {
         lowest <= highest ? .numbers(field: field, lowest...highest) : .any([])

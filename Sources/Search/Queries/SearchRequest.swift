@@ -34,7 +34,8 @@ package struct SearchRequest: Sendable {
     /// The most bytes that parameters can add to the query. `words` are the arguments from the query on.
     package static func substitutedByteCount(in words: [[UInt8]]) -> Int {
         let longest = words.dropFirst().map(\.count).max() ?? 0
-        let count = words.first?.count { $0 == UInt8(ascii: "$") } ?? 0
+        let query = words.first ?? []
+        let count = query.span.occurrences(of: UInt8(ascii: "$"))
         return min(count * longest, SearchLimits.queryByteCount)
     }
 
@@ -55,6 +56,7 @@ package struct SearchRequest: Sendable {
         let text = try reader.word(of: "the query")
         var parameters: [QueryParameters.Pair] = []
         var filters: [Query] = []
+        var columnLists: [[[UInt8]]] = []
         var textOption: String?
         while !reader.isAtEnd {
             let option = reader.keyword
@@ -62,6 +64,8 @@ package struct SearchRequest: Sendable {
             switch option {
             case "NOCONTENT": hasContent = false
             case "RESP2": isRESP2 = true
+            case "RETURN" where level >= ApplyLevel.searchCompatibility:
+                columnLists.append(try reader.list(of: option))
             case "RETURN": try readColumns(try reader.list(of: option), definition)
             case "SORTBY": try readOrder(&reader, definition)
             case "LIMIT":
@@ -94,10 +98,13 @@ package struct SearchRequest: Sendable {
             default: throw SearchError("Unknown argument `\(word.excerpt)`")
             }
         }
+        // The cheapest checks come first.
+        let prechecks = level >= ApplyLevel.searchCompatibility
+        if prechecks { try QueryPrecheck.checkStructure(of: text.span, dialect: dialect) }
+        for list in columnLists { try Self.precheck(columns: list, definition) }
         let named = try QueryParameters(parameters)
-        if level >= ApplyLevel.searchCompatibility {
-            try QueryPrecheck.check(text.span, parameters: named)
-        }
+        if prechecks { try QueryPrecheck.checkSize(of: text.span, with: named) }
+        for list in columnLists { try readColumns(list, definition) }
         var parser = QueryParser(
             text, for: definition, dialect: dialect, parameters: named, level: level,
             distance: distance)
@@ -129,18 +136,32 @@ package struct SearchRequest: Sendable {
         order = (position, isDescending)
     }
 
+    private static func check(columnCount: Int) throws(SearchError) {
+        guard columnCount <= 3 * SearchLimits.fieldCount else {
+            throw SearchError("RETURN may have \(3 * SearchLimits.fieldCount) arguments")
+        }
+    }
+
+    private static func precheck(columns words: [[UInt8]], _ definition: IndexDefinition)
+        throws(SearchError)
+    {
+        try check(columnCount: words.count)
+        var reader = WordReader(words)
+        while definition.isJSON, !reader.isAtEnd {
+            let name = try reader.word(of: "RETURN")
+            if reader.take("AS") { _ = try reader.word(of: "AS") }
+            guard name.first == UInt8(ascii: "$") else { continue }
+            do { try JSONPath.precheck(name.span) } catch {
+                if definition.field(named: name) == nil { throw SearchError(error) }
+            }
+        }
+    }
+
     private mutating func readColumns(_ words: [[UInt8]], _ definition: IndexDefinition)
         throws(SearchError)
     {
         // The option may be repeated.
-        guard words.count + (columns?.count ?? 0) <= 3 * SearchLimits.fieldCount else {
-            throw SearchError("RETURN may have \(3 * SearchLimits.fieldCount) arguments")
-        }
-        if definition.isJSON, level >= ApplyLevel.pathFilters {
-            for word in words where word.first == UInt8(ascii: "$") {
-                do { try JSONPath.precheck(word.span) } catch { throw SearchError(error) }
-            }
-        }
+        try Self.check(columnCount: words.count + (columns?.count ?? 0))
         var (reader, found) = (WordReader(words), columns ?? [])
         if words.isEmpty { hasContent = false }
         while !reader.isAtEnd {
