@@ -39,6 +39,16 @@ import Testing
                 message))
     }
 
+    @Test("fields are counted before a path is parsed") func earlyCount() {
+        let line = words(
+            "i ON JSON SCHEMA" + String(repeating: " $[ TAG", count: SearchLimits.fieldCount + 1))
+        for (level, reason) in [
+            (ApplyLevel.newest, "1024 fields"), (ApplyLevel.search, "invalid path"),
+        ] {
+            expect(refusal { try IndexDefinition(words: line, level: level) }.contains(reason))
+        }
+    }
+
     @Test("fields, prefixes and bytes are limited", arguments: [0, 1]) func limits(excess: Int) {
         let prefixCount = SearchLimits.prefixCount + excess
         let fields = (0..<SearchLimits.fieldCount + excess).map { " f\($0) TAG" }.joined()

@@ -235,6 +235,14 @@ import Testing
             refusal { try Catalog.request("@t:{$p}" + padded, "PARAMS 2 p x") }.contains("exceeds"))
     }
 
+    @Test("a label of RETURN is not checked as a path") func label() throws {
+        let level = ApplyLevel.newest
+        let definition = try IndexDefinition(words: words("i ON JSON SCHEMA $.t TAG"), level: level)
+        let line = words("* RETURN 3 $.t AS $[?" + String(repeating: "(", count: 40))
+        let request = try SearchRequest(words: line, for: definition, level: level) { _, _ in 0 }
+        expect(request.columns?.count, equals: 1)
+    }
+
     @Test("repeating RETURN doesn't lift its limit") func columns() {
         let options = (0...3 * SearchLimits.fieldCount).map { "RETURN 1 f\($0)" }
         expect(

@@ -16,13 +16,24 @@ struct QueryParameters {
 
     var isEmpty: Bool { pairs.isEmpty }
 
-    func value(named name: Span<UInt8>) -> [UInt8]? {
-        let position = pairs.partitionPoint { pair in
-            let other = pair.name
-            return other.span.order(to: name) < 0
+    func value(named name: Span<UInt8>) -> [UInt8]? { position(of: name).map { pairs[$0].value } }
+
+    /// 0 for an unknown name.
+    @inline(__always)
+    func byteCount(named name: Span<UInt8>) -> Int {
+        position(of: name).map { pairs[$0].value.count } ?? 0
+    }
+
+    @inline(__always)
+    private func position(of name: Span<UInt8>) -> Int? {
+        var (low, high) = (0, pairs.count)
+        while low < high {
+            let middle = (low + high) / 2
+            let other = pairs[middle].name
+            let order = other.span.order(to: name)
+            if order == 0 { return middle }
+            if order < 0 { low = middle + 1 } else { high = middle }
         }
-        guard position < pairs.count else { return nil }
-        let found = pairs[position].name
-        return found.span.isSame(as: name) ? pairs[position].value : nil
+        return nil
     }
 }

@@ -27,7 +27,7 @@ struct QueryPrecheck: ~Escapable {
             guard byte == UInt8(ascii: "$") else { continue }
             let start = offset
             while offset < text.count, text[offset].isInTerm { offset += 1 }
-            byteCount += parameters.value(named: text.extracting(start..<offset))?.count ?? 0
+            byteCount += parameters.byteCount(named: text.extracting(start..<offset))
         }
         guard byteCount <= SearchLimits.queryByteCount else { throw .queryTooLong }
     }

@@ -87,15 +87,31 @@ package final class IndexDefinition: Sendable {
     /// The position of the field that queries call `name`.
     package func field(named name: [UInt8]) -> Int? { fields.firstIndex { $0.name == name } }
 
+    private static let tooManyFields = SearchError(
+        "an index may have \(SearchLimits.fieldCount) fields")
+
+    /// Checks the limits before any path is parsed, by reading the fields as those of a hash.
+    private static func precheck(fieldsOf words: WordReader, level: UInt16) throws(SearchError) {
+        var (reader, count) = (words, 0)
+        while !reader.isAtEnd {
+            guard count < SearchLimits.fieldCount else { throw tooManyFields }
+            let field = try IndexField(reading: &reader, isJSON: false, level: level)
+            let path = field.identifier
+            do { try JSONPath.precheck(path.span) } catch {
+                throw SearchError("field '\(field.name.excerpt)': \(error.message)")
+            }
+            count += 1
+        }
+    }
+
     private static func fields(reading reader: inout WordReader, isJSON: Bool, level: UInt16)
         throws(SearchError)
         -> [IndexField]
     {
+        if isJSON, level >= ApplyLevel.pathFilters { try precheck(fieldsOf: reader, level: level) }
         var fields: [IndexField] = []
         repeat {
-            guard fields.count < SearchLimits.fieldCount else {
-                throw SearchError("an index may have \(SearchLimits.fieldCount) fields")
-            }
+            guard fields.count < SearchLimits.fieldCount else { throw tooManyFields }
             let field = try IndexField(reading: &reader, isJSON: isJSON, level: level)
             guard !fields.contains(where: { $0.name == field.name }) else {
                 throw SearchError("Duplicate field in schema - \(field.name.excerpt)")
