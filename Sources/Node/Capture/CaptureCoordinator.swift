@@ -132,6 +132,12 @@ struct CaptureCoordinator {
         for database in StateMachine.relayingDatabases {
             for (rule, inbox) in machine.relayedStreams(in: database) {
                 let name = QueueName(rule, in: database)
+                // A loan starts no repetition: its confirmation would borrow a moving stream again, and so on without end.
+                if former[name] == nil, inbox.isInstalled, !database.isSharded,
+                    machine.ledger.isBorrowed(rule.stream.span)
+                {
+                    continue
+                }
                 var (serial, installer) =
                     former[name].flatMap { $0.installer.rule == rule ? $0 : nil }
                     ?? (nextSerial(), RuleInstaller(rule, isInstalled: inbox.isInstalled))

@@ -119,6 +119,8 @@ package struct KeyLedger {
 
     // MARK: The home shard
 
+    package func isBorrowed(_ key: Span<UInt8>) -> Bool { borrowed.index(of: key) != nil }
+
     func record(of key: Span<UInt8>) -> Borrowed? {
         borrowed.index(of: key).map { borrowed[valueAt: $0] }
     }
