@@ -243,6 +243,23 @@ struct QuarantineTests {
         expect(recovery.groups[0].snapshot?.index, equals: LogIndex(400))
     }
 
+    @Test("a recovered batch that only the page cache had is written again")
+    mutating func rewritesCachedTail() throws {
+        // After a failed sync, the kernel marks the pages clean, so another sync stores nothing.
+        let withoutBatch = disk
+        append(to: first)
+        flush()
+        let recovery = try Self.recover(disk)
+        (journal, disk) = (recovery.journal, withoutBatch)
+        try require(recovery.groups[0].entries.count == 1)
+        try require(Self.recover(disk).groups[0].entries.isEmpty)
+        flush()
+        disk.crash(powerCut: true)
+        let rebooted = try Self.recover(disk, bootID: 2)
+        expect(rebooted.report.damages.isEmpty)
+        expect(rebooted.groups[0].entries, equals: recovery.groups[0].entries)
+    }
+
     @Test("what a failed sync left is forgotten once it has been written anew")
     mutating func removesSuspect() throws {
         disk.replace(.suspect, with: [])

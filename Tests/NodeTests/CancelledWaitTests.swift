@@ -38,6 +38,27 @@ import Testing
         }
     }
 
+    @Test(
+        "a push doesn't overtake the cancellation of a long request, or of one behind a long write",
+        arguments: [0, 1], [false, true])
+    func longRequest(node: Int, isBehindWrite: Bool) throws {
+        let rig = try ClusterRig { $1.partByteCount = 100 }
+        rig.link()
+        let long = String(repeating: "x", count: 2000)
+        let (worker, producer) = (rig.connect(node, .plain), rig.connect(node, .plain))
+        rig.receive([["SET", "k", long]], on: worker)
+        try require(
+            rig.run([["SETNX", "k", "1"]], on: producer) == ":1\r\n",
+            "other writes overtake a request of this length")
+        rig.receive(
+            isBehindWrite ? [["SET", "k", long], Self.pop] : [["BLPOP", long, "q", "0"]], on: worker
+        )
+        rig.end(worker)
+        expect(rig.run([Self.push], on: producer), equals: ":1\r\n")
+        rig.advance(milliseconds: 100)
+        expect(Self.length(in: rig), equals: ":1\r\n")
+    }
+
     @Test("a request that CLIENT PAUSE holds takes nothing once its client has left") func paused()
         throws
     {

@@ -1,3 +1,4 @@
+import Consensus
 import Expectations
 import Primitives
 import Testing
@@ -59,6 +60,26 @@ import Testing
         rig.lead(0)
         expectCatchUp(rig, snapshots: 0)
         expect(rig.counters(0).entriesReadBack, atLeast: 190)
+    }
+
+    /// An empty probe would overtake a congested link as a datagram, and each acceptance would add a window to the congestion.
+    @Test("sends entries with the probe that follows a rejection") func probe() throws {
+        let rig = try cluster()
+        write(kilobytes: 100, to: rig)
+        var hasRejected = false
+        var entryCounts: [Int] = []
+        rig.delivers = { from, to, message in
+            guard message.group == GroupID(1) else { return true }
+            if from == 2, case .appendRejected = message.body { hasRejected = true }
+            guard hasRejected, to == 2, case .append(let append) = message.body else { return true }
+            entryCounts.append(append.entries.count)
+            return append.entries.isEmpty
+        }
+        for _ in 0..<100 where !hasRejected { rig.advance(milliseconds: 10) }
+        try require(hasRejected && rig.counters(0).entriesReadBack > 0)
+        expect(entryCounts.count, equals: 1, "no window follows an unanswered probe")
+        expect(!entryCounts.contains(0))
+        expectCatchUp(rig, snapshots: 0)
     }
 
     @Test("replaces what a deposed leader did not commit") func divergent() throws {

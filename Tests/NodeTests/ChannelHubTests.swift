@@ -50,6 +50,24 @@ import Testing
         expect(rig.run([script], on: writer), equals: ":3\r\n")
     }
 
+    @Test("the counts that a deposed hub sends to a mirror don't keep its subscribers connected")
+    func deposedHub() throws {
+        let rig = try makeRig()
+        rig.lead(0, group: 2)
+        let subscriber = client(of: rig, node: 0, "SUBSCRIBE", "a")
+        expect(rig.run([script], on: client(of: rig, node: 0, "SELECT", "9")), equals: ":1\r\n")
+        rig.delivers = { from, to, _ in from != 0 && to != 0 }
+        // The leader steps down within a second.
+        for number in 0..<(1000 + FeedTimes.silence + FeedTimes.resumption) / 200 {
+            try require(
+                rig.withReplica(on: 0) { core, _ in core.services.countMirror.isOn } == true)
+            _ = client(of: rig, node: 0, "SUBSCRIBE", "other\(number)")
+            rig.advance(milliseconds: 200)
+        }
+        try require(rig.leader(of: 1) != 0)
+        expect(rig.isClosed(subscriber))
+    }
+
     @Test("a confirmation waits for a mirror, but not for long") func silentMirror() throws {
         let rig = try makeRig()
         expect(rig.run([script], on: client(of: rig, node: 1, "SELECT", "9")), equals: ":0\r\n")

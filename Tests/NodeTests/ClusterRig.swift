@@ -275,6 +275,15 @@ final class ClusterRig {
 
     func metadata(_ node: Int) -> DirectoryState { core(node).core.services.cluster.directory }
 
+    /// Calls `body` with the event loop that hosts a replica, within the current iteration. `nil` if the node has no such replica.
+    func withReplica<Result>(
+        on node: Int, group: UInt32 = 1, _ body: (inout LoopCore, ShardIndex) -> Result
+    ) -> Result? {
+        let box = core(node, hosting: group)
+        guard let index = box.core.replicas.shardIndexes[GroupID(group)] else { return nil }
+        return body(&box.core, index)
+    }
+
     func counters(_ node: Int) -> LoopStatistics { core(node).core.counters }
 
     /// What the loops of a node are still asked to do for commands that concern all its shards.

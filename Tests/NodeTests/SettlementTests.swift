@@ -210,6 +210,25 @@ import Testing
         expect(rig.isClosed(subscriber))
     }
 
+    @Test("during an upgrade, a PUBLISH doesn't overtake the message of a recovered transaction")
+    func recoveredTransaction() throws {
+        let rig = try ClusterRig()
+        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
+        // Node 2 has the channel, and node 0 keeps database 9.
+        rig.lead(2)
+        let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(2, .plain))
+        _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
+        _ = rig.run(words("SELECT 9; MULTI; INCR n; PUBLISH news 1; EXEC"), on: publisher)
+        try require(rig.take(subscriber) == resp(["message", "news", "1"]))
+        rig.deliversBulk = { from, _ in from != 0 }
+        _ = rig.run(words("MULTI; INCR n; PUBLISH news 2; EXEC; PUBLISH news 3"), on: publisher)
+        failOver(rig)
+        try require(rig.take(publisher).hasPrefix("*2\r\n:2\r\n"))
+        try require(rig.counters(1).recoveredReplies == 1)
+        expect(rig.take(subscriber), equals: "")
+        expect(rig.isClosed(subscriber))
+    }
+
     @Test("a transaction with server commands runs once", arguments: Loss.allCases)
     func serverCommands(loss: Loss) throws {
         let rig = try makeRig()

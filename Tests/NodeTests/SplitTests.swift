@@ -245,6 +245,27 @@ import Topology
         expect(heard == ["one", "two", "three"] && !rig.isClosed(subscriber))
     }
 
+    @Test("a subscription that is pending during a split is confirmed only by the child")
+    func pendingSubscription() throws {
+        let rig = try Self.rig()
+        let (moving, staying) = (rig.connect(2, .plain), rig.connect(2, .plain))
+        rig.deliversBulk = { from, _ in from != 2 }
+        try require(rig.run([["SSUBSCRIBE", "{c}"]], on: moving).isEmpty)
+        try require(rig.run([["SSUBSCRIBE", "{b}"]], on: staying).isEmpty)
+        Self.split(rig)
+        rig.lead(1, group: Self.child)
+        rig.deliversBulk = { from, to in (from, to) != (2, 1) }
+        rig.advance(milliseconds: 2500)
+        try require(
+            rig.run([["SPUBLISH", "{b}", "x"]], on: rig.connect(0)) == ":1\r\n",
+            "the parent has the subscriptions")
+        expect(rig.take(moving), equals: "")
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 2500)
+        expect(rig.run([["SPUBLISH", "{c}", "x"]], on: rig.connect(1)), equals: ":1\r\n")
+        expect(rig.take(moving).hasSuffix(":1\r\n" + resp(["smessage", "{c}", "x"])))
+    }
+
     @Test("a feed that misses a split resumes at the parent's next leader, and then at the child")
     func resumedSubscriber() throws {
         let rig = try Self.rig()

@@ -33,6 +33,19 @@ import Workloads
         expect(drill.untestedCommands, equals: [])
     }
 
+    @Test("a slow disk's recovery brings back no stalls after the faults have ended")
+    func healedDisks() throws {
+        var plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
+        plan.diskSpeed.stallPercent = 5
+        let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
+        let recovery = FaultStep.speed(node: 0, plan.diskSpeed)
+        world.perform(recovery)
+        try require(world.nodes[0].disks[0].speed.stallPercent == 5)
+        world.heal()
+        world.perform(recovery)
+        expect(world.nodes[0].disks.allSatisfy { $0.speed.stallPercent == 0 })
+    }
+
     @Test(
         "a disk is rolled back only if the peers can recognize the copy",
         arguments: [false, true])

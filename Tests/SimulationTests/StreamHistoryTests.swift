@@ -82,6 +82,25 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
         expect(judge(added + [entry(1, 7, 8, read(after: 30), .null)]), equals: .linearizable)
     }
 
+    @Test("unanswered XADDs that the final read lacks aren't tried in every order")
+    func manyUndone() {
+        let unknown = (1...10).map { add($0, $0, nil, 100 + $0) }
+        func verdict(finalRead: [Int], settledAt: UInt64) -> LinearizabilityChecker.Verdict {
+            LinearizabilityChecker(
+                model: SequentialModel(expiryBound: bound), settledAt: settledAt, stepLimit: 200
+            ).judge(
+                unknown + [add(0, 20, 21, 10), entry(0, 60, 61, range, shown(finalRead))],
+                from: PartitionState(keyCount: 2))
+        }
+        expect(
+            verdict(finalRead: [], settledAt: HistoryEntry.openEnd),
+            equals: .undecided(stepCount: 201), "they may still take effect")
+        expect(
+            verdict(finalRead: [], settledAt: .milliseconds(50)),
+            equals: .impossible(placedCount: 1, blocked: [11]))
+        expect(verdict(finalRead: [10], settledAt: .milliseconds(50)), equals: .linearizable)
+    }
+
     @Test("what was refused never appears; what was never answered may, at one place")
     func outcomes() {
         var refused = add(0, 1, nil, 10)

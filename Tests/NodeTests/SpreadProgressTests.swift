@@ -1,0 +1,105 @@
+import Commands
+import Expectations
+import Keyspace
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+@testable import Replication
+@testable import ShardState
+
+/// Node 0 leads the home shard. Node 1 leads group 2, which has the hash slot of `{a}`.
+@Suite("Progress with spread keys") struct SpreadProgressTests {
+    private func makeRig(rules: String, usesFastPaths: Bool = true) throws -> ClusterRig {
+        let rig = try ClusterRig { $1.takesShortWay = usesFastPaths }
+        rig.link()
+        rig.lead(1, group: 2)
+        try setRules(rules, on: rig)
+        return rig
+    }
+
+    /// Without a control plane, a move's window never advances.
+    private func setRules(_ text: String, on rig: ClusterRig) throws {
+        let rules = try require(SpreadRules(text: text))
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0),
+            mark: ParameterChangeMark(process: 1, number: rules.version),
+            values: [ParameterValue(SpreadRules.parameter, text)])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 1000)
+        try require(rig.metadata(1).spreadRules == rules)
+    }
+
+    private func ask(_ rig: ClusterRig, _ words: String...) -> String {
+        let client = rig.connect(1, .plain)
+        rig.receive([words], on: client)
+        rig.advance(milliseconds: 200)
+        return rig.take(client)
+    }
+
+    @Test("a loan waits for the captured events of its own keys, and for no earlier loan")
+    func barriers() throws {
+        let rig = try makeRig(rules: "2 0 =user:")
+        try require(ask(rig, "STREAM.SET", "log", "CAPTURE", "user:") == "+OK\r\n")
+        rig.deliversBulk = { _, _ in false }
+        for key in ["user:{a}1", "user:{a}2"] { _ = ask(rig, "SET", key, "v") }
+        var outbox = try require(
+            rig.withReplica(on: 1, group: 2) { $0.replicas.shards[$1].ownedMachine.captureOutbox })
+        let events = try require(outbox.queues.first).items.map(\.number)
+        try require(events.count == 2)
+        // The return of an earlier loan leaves this.
+        outbox.append(
+            .barrier(OutboxPosition(source: SpreadRules.homeSlot, number: 1)), to: 0, now: 0)
+        let barriers = try (1...3).map { number in
+            let handover = CaptureHandover(
+                outbox.queues[0], of: SlotID(8192), inheritedNumber: outbox.inheritedNumber,
+                for: [Array("user:{a}\(number)".utf8)])
+            return try require(handover).barrier?.number
+        }
+        expect(barriers, equals: [events[0], events[1], nil])
+    }
+
+    @Test("captured events reach a moving stream without a loan", arguments: [false, true])
+    func movingStream(movesHome: Bool) throws {
+        let rig = try makeRig(rules: movesHome ? "2 0 =log: =user:" : "2 0 =user:")
+        func borrowedCount() throws -> UInt64 {
+            try require(
+                rig.withReplica(on: 0) { $0.replicas.shards[$1].ownedMachine.ledger.takenCount })
+        }
+        try require(ask(rig, "STREAM.SET", "log:{a}", "CAPTURE", "user:") == "+OK\r\n")
+        // Endless loans would keep the rig from settling.
+        var frameCount = 0
+        rig.deliversBulk = { _, _ in
+            frameCount += 1
+            return frameCount < 1000
+        }
+        try setRules("4 0>16384 \(movesHome ? "-" : "+")log: =user:", on: rig)
+        let before = try borrowedCount()
+        try require(frameCount < 1000, "the idle stream was borrowed \(before) times")
+        for key in ["user:{a}", "user:{b}", "user:{a}"] { _ = ask(rig, "SET", key, "v") }
+        try expect(borrowedCount(), equals: before)
+        expect(ask(rig, "XLEN", "log:{a}"), equals: ":3\r\n")
+        try expect(borrowedCount(), above: before, "other requests borrow the stream")
+    }
+
+    @Test("a request that waits for its route keeps its shard awake", arguments: [false, true])
+    func waitingForRoute(usesFastPaths: Bool) throws {
+        let rig = try makeRig(rules: "2 0 =user:", usesFastPaths: usesFastPaths)
+        func unusedMilliseconds() throws -> Int {
+            try require(
+                rig.withReplica(on: 1, group: 2) {
+                    $0.replicas.shards[$1].use.unusedMilliseconds(now: rig.now.boot)
+                })
+        }
+        let client = rig.connect(1, .plain)
+        rig.deliversBulk = { _, _ in false }
+        try require(rig.run([["SET", "home", "v"]], on: client).isEmpty)
+        rig.advance(milliseconds: 50)
+        try require(unusedMilliseconds() > 0)
+        let index = rig.inspect(1, group: 2)?.commitIndex
+        try require(rig.run([["SET", "user:{a}", "v"]], on: client).isEmpty)
+        try require(rig.inspect(1, group: 2)?.commitIndex == index)
+        try expect(unusedMilliseconds(), equals: 0)
+    }
+}
