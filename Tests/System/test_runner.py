@@ -10,6 +10,7 @@ from harness import ROOT
 
 sys.path.insert(0, str(ROOT / "tools/lib"))
 
+from testing import regressions  # noqa: E402
 from testing.scheduler import Job, Mode, Scheduler, report  # noqa: E402
 
 THREAD = "thread = threading.Thread(target=lambda: 1 / 0); thread.start(); thread.join()"
@@ -150,3 +151,14 @@ def test_each_file_is_in_exactly_one_tier():
     # The extended tier's first batch includes the default seeds.
     assert (default | extended) - {"seeds 1..20"} == jobs("--all")
     assert {name.split()[0] for name in jobs("--all")} >= {path.name for path in (ROOT / "Tests/System").glob("test_*.py")}
+
+
+def test_each_simulator_regression_has_its_guards():
+    guards = [guard for row in regressions.read() for guard in row.guards]
+    assert guards and [guard for guard in guards if not regressions.exists(guard)] == []
+
+
+@pytest.mark.parametrize("guard", ["bug:lost-read", "SplitTests.slices", "TopologyTests.SplitTests.slices", "NodeTests.MoveTests.slices",
+                                   "NodeTests.SplitTests.slice", "NodeTests.SplitTests.splitUnheard"])
+def test_a_guard_must_name_a_planted_bug_or_a_test_exactly(guard):
+    assert not regressions.exists(guard)

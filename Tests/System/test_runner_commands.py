@@ -34,7 +34,7 @@ class Repository:
             shutil.copy(ROOT / name, root / name)
         for name in [*(f"tools/{tool}" for tool in TOOLS), ".build/release/martlet", ".build-venv/bin/python", "bin/swift"]:
             self.write(name, STAND_IN).chmod(0o755)
-        for name in ("System/compare_commands.py", "System/test_locks.py", "SimulationTests/Corpus/seeds.txt"):
+        for name in ("System/compare_commands.py", "System/test_locks.py", "SimulationTests/Corpus/regressions.txt"):
             self.write(f"Tests/{name}", "")
         self.write("Tests/ATests/Lease.swift", "struct LeaseTests {\n    @Test(arguments: [1])\n    func expiresOnce() {}\n}\n")
         self.write("Tests/BTests/Other.swift", "struct OtherTests {\n    @Test func other() {}\n    func expiresOnce() {}\n}\n")

@@ -5,7 +5,7 @@ import pathlib
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from . import results, system_tests
+from . import regressions, results, system_tests
 from .scheduler import ROOT, Job, Mode
 
 MARTLET = ROOT / ".build/release/martlet"
@@ -38,8 +38,6 @@ FAMILY_PATHS = {
     8000001: ["Sources/Node/Capture", "Sources/ShardState/Capture"],
     9000001: ["Sources/Search"],
 }
-# Seeds that failed once, one a line.
-CORPUS = "Tests/SimulationTests/Corpus/seeds.txt"
 CALIBRATION_SEEDS = "295..304"
 TEETH_PARTS = 4
 # Unit test targets without clocks, threads or sockets. They can run beside system tests.
@@ -226,7 +224,6 @@ class Catalog:
                 yield dataclasses.replace(batch(first, first), is_gate=True)
             if first != last:
                 yield dataclasses.replace(batch(first, last), paths=FAMILY_PATHS.get(first, ()))
-        lines = (ROOT / CORPUS).read_text().splitlines()
-        for seed in sorted({int(text) for line in lines if (text := line.partition("#")[0].strip())}):
+        for seed in regressions.seeds_to_run():
             if not any(first <= seed <= last for first, last in SEED_FAMILIES):
-                yield dataclasses.replace(batch(seed, seed), paths=[CORPUS])
+                yield dataclasses.replace(batch(seed, seed), paths=[regressions.TABLE])
