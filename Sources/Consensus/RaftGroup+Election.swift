@@ -284,7 +284,13 @@ extension RaftGroup {
         earlyElection = nil
         postponedElectionCount = 0
         hasSleptSinceStamp = false
-        let reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }
+        var reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }
+        // See ``LogEntry/beginsForcedTerm``.
+        var payload: [UInt8] = []
+        if !survivors.isEmpty {
+            reports.append(clock.reportWithoutDelay(toLogOf: log.lastTerm, now: now))
+            payload.append(littleEndian: UInt64(max(0, now.wallMilliseconds)))
+        }
         clock.lead(from: reports, floor: log.lastStamp, now: now)
         ballots = []
         isLeaseForfeited = false
@@ -301,8 +307,7 @@ extension RaftGroup {
         readFloor = log.lastIndex.next
         quorumCheckDue = now.boot.advanced(milliseconds: settings.electionMilliseconds)
         effects.append(.becameLeader(term))
-        // See ``LogEntry/beginsForcedTerm``.
-        _ = appendOwn(.noop, SharedBytes(survivors.isEmpty ? [] : [1]), now: now, into: &effects)
+        _ = appendOwn(.noop, SharedBytes(payload), now: now, into: &effects)
         if !survivors.isEmpty {
             append(Configuration(voters: survivors), now: now, into: &effects)
             survivors = []

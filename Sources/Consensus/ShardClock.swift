@@ -24,6 +24,8 @@ package struct ShardClock: Sendable {
     private var observation: Observation?
     /// The highest term that a leader sent a stamp in.
     private var observedTerm = Term.zero
+    /// How late that stamp was seen at least, in nanoseconds, judging by the term's earlier ones. A paused process reads old ones.
+    private var delay: Int64 = 0
     /// The highest stamp from before this boot and the wall time that it was written at.
     private let recovered: PersistedClock?
     /// Where the clock's reading is counted from: it goes on at the rate of boot time, but for
@@ -79,6 +81,13 @@ package struct ShardClock: Sendable {
         if let observation, (term, nanoseconds) <= (observedTerm, observation.nanoseconds) {
             return
         }
+        if let observation, term == observedTerm, term != .zero {
+            // The clocks' rates may differ by a tenth, and the leader's is slewed.
+            let drift = (nanoseconds - observation.nanoseconds) / 8
+            delay = max(0, delay + Self.reading(observation, at: now.boot) - nanoseconds - drift)
+        } else {
+            delay = 0
+        }
         observedTerm = term
         anchor = Observation(nanoseconds: nanoseconds, instant: now.boot)
         observation = anchor
@@ -116,6 +125,13 @@ package struct ShardClock: Sendable {
         return .running(estimate: estimate - Int64(silence / 10))
     }
 
+    /// A report that makes up for late stamps, for a forced recovery: the log may lack the last IDs that the leader has issued.
+    func reportWithoutDelay(toLogOf term: Term, now: Moment) -> ClockReport {
+        guard observedTerm >= term, let observation else { return .unknown }
+        let estimate = Self.reading(observation, at: now.boot) + delay
+        return .running(estimate: estimate / Self.millisecond)
+    }
+
     /// Begins to lead: the clock goes on from what the voters of the election know.
     ///
     /// - Parameters:
@@ -131,7 +147,7 @@ package struct ShardClock: Sendable {
             nanoseconds = max(nanoseconds, reading(at: now.boot))
         }
         anchor = Observation(nanoseconds: nanoseconds, instant: now.boot)
-        isLeading = true
+        (isLeading, delay) = (true, 0)
         aimAtWallTime(now)
     }
 

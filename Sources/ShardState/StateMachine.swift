@@ -281,6 +281,14 @@ package final class StateMachine {
         return lastToken == 0 ? hash : hash ^ SplitMix64.mix(lastToken)
     }
 
+    /// Raises the fencing tokens to the wall time in the first entry of a forced term. The shard's clock may be behind the lost
+    /// tokens, which can stem from another leader's or another shard's.
+    package func skipLostTokens(before entry: LogEntry) {
+        let payload = entry.payload
+        guard kind == .shard, level >= ApplyLevel.risingValues, payload.count == 8 else { return }
+        lastToken = max(lastToken, payload.span.littleEndian(UInt64.self, at: 0) &* 1000)
+    }
+
     private func stateHash(ofSharded hash: UInt64) -> UInt64 {
         var hash = hash ^ stateHashBesideKeys
         for (number, database) in numberedDatabases.enumerated()

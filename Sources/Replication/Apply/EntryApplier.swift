@@ -87,6 +87,7 @@ struct EntryApplier {
             }
             machine.requestInParts = RequestInParts()
             machine.subscriberCounts = SubscriberCounts()
+            if applying.entry.beginsForcedTerm { machine.skipLostTokens(before: applying.entry) }
             machine.beginCaptureTerm(isForced: applying.entry.beginsForcedTerm, applying.context)
         case .configuration: break
         case .command where machine.kind == .directory:
