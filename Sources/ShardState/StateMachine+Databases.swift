@@ -221,13 +221,18 @@ extension StateMachine {
             }
             let parts = missesParts ? RequestInParts() : requestInParts
             let hasCounts = !subscriberCounts.isEmpty
-            let hasMore = hasCounts || checksOwnership || !captureOutbox.isUnused
+            let hasMore =
+                hasCounts || checksOwnership || !captureOutbox.isUnused || scriptClock.leadEnd != 0
             if !parts.isEmpty || !scripts.isEmpty || hasMore { parts.encode(into: &bytes) }
             if !scripts.isEmpty || hasMore { scripts.encode(into: &bytes, isFollowed: hasMore) }
             if checksOwnership {
                 bytes.append(ShardHead.spreadRulesMark)
                 bytes.append(sized: spreadRules.text)
                 (fault == .snapshotMissesLedger ? ledger.withoutLoans : ledger).encode(into: &bytes)
+            }
+            if scriptClock.leadEnd != 0 {
+                bytes.append(ShardHead.clockLeadMark)
+                bytes.append(littleEndian: scriptClock.leadEnd)
             }
             if !captureOutbox.isUnused {
                 bytes.append(ShardHead.capturesMark)

@@ -277,6 +277,7 @@ package final class StateMachine {
         if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
         if scriptClock.lastLogged != 0 {
             hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))
+            hash ^= UInt64(bitPattern: scriptClock.leadEnd)
         }
         return lastToken == 0 ? hash : hash ^ SplitMix64.mix(lastToken)
     }

@@ -8,7 +8,7 @@ import Topology
 /// A key that doesn't exist, such as a free lock, changes shards without a loan. So nothing else tells its destination what the
 /// source has issued.
 ///
-/// Invariant: once it is complete, the home shard and those owners have each other's last fencing tokens and feed positions,
+/// Invariant: once it is complete, the home shard and those owners have each other's last fencing tokens, script times and feed positions,
 /// as of a time when the window's keys needed loans.
 struct WindowHandover {
     private enum Phase {
@@ -21,6 +21,7 @@ struct WindowHandover {
     private let window: Range<Int>
     private var phase: Phase
     private var token: UInt64 = 0
+    private var scriptTime: UInt64 = 0
     private var home: [FeedDependency] = []
     private var owners: [FeedDependency] = []
 
@@ -32,7 +33,7 @@ struct WindowHandover {
     /// The next step and a slot of its shard; `nil` once it is complete.
     var nextStep: (request: KeyLoanRequest, slot: SlotID)? {
         func request(after sources: [FeedDependency]) -> KeyLoanRequest {
-            KeyLoanRequest(.handover, number: token, names: sources.map(\.bytes))
+            KeyLoanRequest(.handover, id: scriptTime, number: token, names: sources.map(\.bytes))
         }
         return switch phase {
         case .first, .last: (request(after: owners), SpreadRules.homeSlot)
@@ -44,6 +45,7 @@ struct WindowHandover {
     /// Takes the reply to ``nextStep``. Each shard names its own last slot, so a split can't hide an owner.
     mutating func receive(_ reply: KeyListing) {
         token = max(token, reply.head)
+        scriptTime = max(scriptTime, reply.items.dropFirst().first?.number ?? 0)
         let index = LogIndex(reply.items.first?.number ?? 0)
         let next = max(Int(reply.lastSlot) + 1, window.lowerBound)
         let owner: Phase? = next < window.upperBound ? .owner(SlotID(UInt16(next))) : nil

@@ -3,8 +3,16 @@ import Primitives
 /// What `TIME` answers in a shard's scripts from ``ApplyLevel/scriptClock`` on, in microseconds since the epoch.
 ///
 /// Invariant: each logged script gets a later time than the one before it, and no earlier one than its entry's stamp. The clock is
-/// ahead of the stamps by at most a microsecond per script in flight, which is less than those take to run.
+/// ahead of the stamps by its lead, and by at most a microsecond per script in flight, which is less than those take to run.
+///
+/// It gets a lead when keys arrive from a shard whose scripts have seen later times. It keeps running, as rate limiters need, and
+/// expiry is unaffected, as leases need.
 package struct ScriptClock {
+    /// The lead shrinks by one part in this number of the elapsed time: as fast as a lagging shard clock catches up.
+    private static var slewDivisor: Int64 { 200 }
+
+    /// The shard's time at which the lead has shrunk to nothing; 0 if there never was one. Part of the replicated state.
+    private(set) var leadEnd: Int64 = 0
     /// The time of the last logged script. Part of the replicated state.
     package private(set) var lastLogged: Int64 = 0
     /// The time of the last script that this replica has run as a read.
@@ -12,7 +20,9 @@ package struct ScriptClock {
     /// ``lastRead`` when the latest read within an entry was queued. Scripts that were logged behind that read get later times.
     package var readFloor: Int64 = 0
 
-    package init(lastLogged: Int64 = 0) { self.lastLogged = lastLogged }
+    package init(lastLogged: Int64 = 0, leadEnd: Int64 = 0) {
+        (self.lastLogged, self.leadEnd) = (lastLogged, leadEnd)
+    }
 
     /// The shard clock at `stamp` (milliseconds), refined by the wall clock where the two agree.
     package static func microseconds(stamp: Int64, now: Moment) -> Int64 {
@@ -36,21 +46,33 @@ package struct ScriptClock {
         return true
     }
 
+    /// Continues from another shard's ``lastLogged``, in an entry with that stamp.
+    mutating func succeed(_ time: Int64, stamp: Int64) {
+        lastLogged = max(lastLogged, time)
+        // Rounding the stamp down would let two shards drive each other ahead.
+        let present = (stamp + 1) * 1000
+        if time > present { leadEnd = max(leadEnd, present + (time - present) * Self.slewDivisor) }
+    }
+
+    private func addingLead(to time: Int64) -> Int64 {
+        time < leadEnd ? time &+ (leadEnd &- time) / Self.slewDivisor : time
+    }
+
     /// For a script that all replicas start, in an entry with that stamp.
     mutating func nextLogged(stamp: Int64) -> Int64 {
-        lastLogged = max(lastLogged &+ 1, stamp &* 1000)
+        lastLogged = max(lastLogged &+ 1, addingLead(to: stamp &* 1000))
         return lastLogged
     }
 
     /// For a read between the commands of an entry. Only some replicas run it, so it can't advance the clock.
     /// `isReplicated`: whether its reply becomes part of the state.
     func current(stamp: Int64, isReplicated: Bool) -> Int64 {
-        max(lastLogged, stamp &* 1000, isReplicated ? 0 : readFloor)
+        max(lastLogged, addingLead(to: stamp &* 1000), isReplicated ? 0 : readFloor)
     }
 
     /// For a read outside the log.
     mutating func nextRead(present: Int64) -> Int64 {
-        lastRead = max(max(lastLogged, lastRead) &+ 1, present)
+        lastRead = max(max(lastLogged, lastRead) &+ 1, addingLead(to: present))
         return lastRead
     }
 }

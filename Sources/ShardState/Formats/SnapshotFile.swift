@@ -52,6 +52,7 @@ package struct ShardHead: ~Copyable {
 
     static let spreadRulesMark: UInt8 = 2
     static let capturesMark: UInt8 = 3
+    static let clockLeadMark: UInt8 = 4
 
     package static func scripts(
         in bytes: [UInt8], at block: Range<Int>, level: UInt16
@@ -82,6 +83,12 @@ package struct ShardHead: ~Copyable {
             }
             (spreadRules, reader) = (rules, rest)
             ledger = try KeyLedger(reading: &reader)
+        }
+        rest = reader
+        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.clockLeadMark {
+            let leadEnd = try rest.read(Int64.self, "lead of the script clock")
+            scriptClock = ScriptClock(lastLogged: scriptClock.lastLogged, leadEnd: leadEnd)
+            reader = rest
         }
         rest = reader
         if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.capturesMark {

@@ -6,7 +6,8 @@ package struct KeyListing {
     package var head: UInt64 = 0
     /// `scan` and `handover`: the last slot of the shard's range.
     package var lastSlot: UInt16 = 0
-    /// `begin`: borrowed keys with their loans. `scan`: keys with their sizes. `handover`: an empty key with the step's log index.
+    /// `begin`: borrowed keys with their loans. `scan`: keys with their sizes. `handover`: empty keys with the step's log index
+    /// and the last script time.
     package var items: [(key: [UInt8], number: UInt64)] = []
 
     init() {}

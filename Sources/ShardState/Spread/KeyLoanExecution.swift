@@ -46,7 +46,7 @@ struct KeyLoanExecution {
             guard loan.number == 0 || machine.ledger.isEmpty else { throw refusal("has a loan") }
             return Array(String(machine.ledger.takenCount).utf8)
         case .scan: return try execution.scan(&context).encoded
-        case .handover: return execution.handOver(at: context.slot).encoded
+        case .handover: return execution.handOver(at: context.slot, now: context.now).encoded
         }
         return []
     }
@@ -217,16 +217,20 @@ struct KeyLoanExecution {
 
     // MARK: Both sides
 
-    /// Continues the fencing tokens, captured events and keyspace events of the parcel's sender, which serves `source`.
+    /// Continues the fencing tokens, script times, captured events and keyspace events of the parcel's sender, which serves `source`.
     private func succeed(_ parcel: KeyParcel, from source: SlotID?, now: Int64) {
         machine.lastToken = max(machine.lastToken, parcel.lastToken)
+        if machine.level >= ApplyLevel.risingValues {
+            machine.scriptClock.succeed(parcel.scriptTime, stamp: now)
+        }
         machine.receive(parcel.captures, now: now)
         guard let source, parcel.index > 0 || parcel.isFrozenInNextEntry else { return }
         let frozenAt = LogIndex(parcel.index + (parcel.isFrozenInNextEntry ? 1 : 0))
         orderEvents(after: [FeedDependency(slot: source, index: frozenAt)])
     }
 
-    private func handOver(at slot: SlotID?) -> KeyListing {
+    private func handOver(at slot: SlotID?, now: Int64) -> KeyListing {
+        machine.scriptClock.succeed(Int64(bitPattern: loan.id), stamp: now)
         if machine.fault != .moveDropsTokens {
             machine.lastToken = max(machine.lastToken, loan.number)
         }
@@ -236,7 +240,7 @@ struct KeyLoanExecution {
         listing.head = machine.lastToken
         listing.lastSlot =
             machine.slots.lastSlot(ofRangeWith: slot ?? SpreadRules.homeSlot).rawValue
-        listing.items = [([], index)]
+        listing.items = [([], index), ([], UInt64(bitPattern: machine.scriptClock.lastLogged))]
         return listing
     }
 
@@ -259,6 +263,9 @@ struct KeyLoanExecution {
         (parcel.index, parcel.time, parcel.lastToken) = (
             context.index, context.present, machine.lastToken
         )
+        if machine.level >= ApplyLevel.risingValues {
+            parcel.scriptTime = machine.scriptClock.lastLogged
+        }
         parcel.isFrozenInNextEntry = machine.ledger.frozenAt > context.index
         parcel.captures = machine.captureHandovers(for: loan.names)
         var sent: [Int] = []

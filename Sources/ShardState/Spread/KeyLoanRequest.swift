@@ -11,7 +11,7 @@ package struct KeyLoanRequest {
     package static var keyLimit: Int { 100_000 }
 
     package let step: KeyLoanStep
-    /// The loan; for `void` the last one so far, and for `hold` a number that is unique to the holder.
+    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, and for `handover` a script time.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
     /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.

@@ -16,10 +16,15 @@ package struct KeyParcel {
         var origin: ForeignVersion?
     }
 
+    /// Set in the count of capture rules if ``scriptTime`` follows it.
+    private static var scriptTimeFlag: UInt32 { 1 << 31 }
+
     /// The sender's log index, clock and last fencing token.
     var index: UInt64 = 0
     package internal(set) var time: Int64 = 0
     var lastToken: UInt64 = 0
+    /// The sender's ``ScriptClock/lastLogged``; 0 below ``ApplyLevel/risingValues``.
+    var scriptTime: Int64 = 0
     /// Whether the keys may have been frozen by the entry after ``index``, which was partly applied. It is a flag of each item,
     /// where older releases ignore it.
     var isFrozenInNextEntry = false
@@ -38,7 +43,11 @@ package struct KeyParcel {
         time = try reader.read(Int64.self, "time")
         lastToken = try reader.read(UInt64.self, "token")
         totalByteCount = Int(try reader.read(Int64.self, "size"))
-        for _ in 0..<(try reader.read(UInt32.self, "count of capture rules")) {
+        let count = try reader.read(UInt32.self, "count of capture rules")
+        if count & Self.scriptTimeFlag != 0 {
+            scriptTime = try reader.read(Int64.self, "script time")
+        }
+        for _ in 0..<(count & ~Self.scriptTimeFlag) {
             captures.append(try CaptureHandover(reading: &reader))
         }
         while !reader.isAtEnd {
@@ -61,7 +70,9 @@ package struct KeyParcel {
         bytes.append(littleEndian: time)
         bytes.append(littleEndian: lastToken)
         bytes.append(littleEndian: Int64(totalByteCount))
-        bytes.append(littleEndian: UInt32(captures.count))
+        bytes.append(
+            littleEndian: UInt32(captures.count) | (scriptTime == 0 ? 0 : Self.scriptTimeFlag))
+        if scriptTime != 0 { bytes.append(littleEndian: scriptTime) }
         for handover in captures { handover.encode(into: &bytes) }
         for item in items {
             var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0)
