@@ -38,6 +38,8 @@ package final class StateMachine {
     package internal(set) var ledger = KeyLedger()
     /// Of the running request.
     package var discovery = KeyDiscovery()
+    /// The calls of the running request's scripts, while a detour may still undo them.
+    var heldCalls = ScriptTrace()
     package internal(set) var transactionUndo: TransactionUndo?
     /// Whether the entry's ``EntryCommandKind/chained`` requests are dropped, up to its next ``EntryCommandKind/chainHead``.
     package var isChainBroken = false

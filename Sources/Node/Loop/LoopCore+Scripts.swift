@@ -24,7 +24,7 @@ extension LoopCore {
             return disposition
         }
         let disposition =
-            needsSeed(request, of: index, in: location.database)
+            needsSeed(index, in: location.database)
             ? sendWithSeed(request, row, at: location, for: requester, now: now)
             : send(
                 request, row, isWrite: services.executor.table.rows[row].kind.isWrite,
@@ -35,12 +35,9 @@ extension LoopCore {
 
     /// Whether a session's script may run several times, and has no ``ScriptSeed`` yet.
     @inline(always)
-    func needsSeed(_ request: borrowing Request, of index: SessionIndex, in database: DatabaseID)
-        -> Bool
-    {
+    func needsSeed(_ index: SessionIndex, in database: DatabaseID) -> Bool {
         services.cluster.spreads(database) && services.connections[index].hasSocket
             && services.cluster.directory.level >= ApplyLevel.scriptSeeds
-            && request.bytes.count <= ScriptSeeds.requestByteLimit
     }
 
     @inline(never)
@@ -48,8 +45,10 @@ extension LoopCore {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation,
         for requester: Requester, now: Moment
     ) -> Disposition {
-        let seed = scriptSeeds.take(for: requester.session)
-        let bytes = ScriptSeed.adding(seed, to: request)
+        let seeded = scriptSeeds.take(request, of: requester.session)
+        let (bytes, input) = (seeded.bytes, services.longInput)
+        if bytes.count > services.settings.partByteCount { services.longInput = bytes }
+        defer { services.longInput = input }
         var frame = RequestFrame()
         guard services.executor.parseKept(bytes.span, into: &frame) == row else {
             preconditionFailure("a script with a seed can't be read")
@@ -58,7 +57,10 @@ extension LoopCore {
             Request(bytes: bytes.span, frame: frame), row,
             isWrite: services.executor.table.rows[row].kind.isWrite, at: location, for: requester,
             now: now)
-        if case .wait = disposition { scriptSeeds.putBack(seed, for: requester.session) }
+        if case .wait = disposition {
+            scriptSeeds.putBack(
+                seeded, for: request, in: input, of: requester.session, now: now.boot)
+        }
         return disposition
     }
 

@@ -135,6 +135,7 @@ package struct LoopCore: ~Copyable {
         if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
+        scriptSeeds.tick(now: now.boot)
         scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
         var busy = replicas.paceLoans(

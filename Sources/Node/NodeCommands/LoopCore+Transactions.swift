@@ -110,8 +110,8 @@ extension LoopCore {
                     services.connections[index].transaction.note(use)
                 }
             }
-            if command.mayRunScript, needsSeed(request, of: index, in: database) {
-                let seeded = ScriptSeed.adding(scriptSeeds.take(for: index), to: request)
+            if command.mayRunScript, needsSeed(index, in: database) {
+                let seeded = scriptSeeds.take(request, of: index).bytes
                 services.connections[index].transaction.queue(
                     seeded.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location,
                     isKeyless: isKeyless, passesWritePause: passesWritePause)

@@ -173,6 +173,7 @@ extension ExecutionServices where Self: ~Copyable {
                 if hasRules {
                     let hasScript = try executor.checkOwnership(
                         executor.table.row(of: .write), request, on: machine, &context)
+                    if hasScript { executor.prepareReruns(of: request, on: machine, &context) }
                     needsUndo = isWrite && hasScript && machine.mayLackKeys
                     if try SpreadWatch.peek(request, on: machine, &context, &writer) { return }
                 } else if comparesWatched {

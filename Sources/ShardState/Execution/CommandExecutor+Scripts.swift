@@ -81,6 +81,7 @@ extension CommandExecutor {
             script.time = time(ofRead: isRead, on: machine, context)
             if machine.checksOwnership, machine.transactionUndo == nil {
                 machine.discovery = KeyDiscovery()
+                if context.madeBeforeTransaction == nil { machine.heldCalls = ScriptTrace() }
             }
         }
         if !isResumed, script.canRollBack {
@@ -136,9 +137,14 @@ extension CommandExecutor {
             if isOptional { throw abandon(script, on: machine, &context) }
             return suspend(script, transcript, on: machine, &context)
         }
-        if machine.checksOwnership, machine.discovery.miss != nil {
-            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
-            return try detour(script, on: machine, &context, &reply)
+        if machine.checksOwnership {
+            if scriptTrace.isOn, context.madeBeforeTransaction == nil {
+                scriptTrace.release(&machine.heldCalls, isFinal: machine.discovery.miss == nil)
+            }
+            if machine.discovery.miss != nil {
+                context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+                return try detour(script, on: machine, &context, &reply)
+            }
         }
         if ending != .answered, context.isScriptRefused, let refusal = machine.scriptRefusal {
             end(script, isAborted: true, on: machine, &context)
@@ -202,9 +208,14 @@ extension CommandExecutor {
 
     @inline(never)
     private mutating func trace(
-        _ call: borrowing Request, _ row: Int, from script: inout ScriptRun, in database: DatabaseID
+        _ call: borrowing Request, _ row: Int, from script: inout ScriptRun,
+        on machine: StateMachine, in database: DatabaseID
     ) {
-        scriptTrace.add(call.bytes, in: database)
+        if machine.checksOwnership, database == SpreadRules.database, scriptTrace.keepsCalls {
+            machine.heldCalls.add(call.bytes, in: database)
+        } else {
+            scriptTrace.add(call.bytes, in: database)
+        }
         guard script.isMeasured, database == KeySampler.database, table.heard[row].message == nil
         else { return }
         var keys = script.usedKeys.take() ?? SampledKeys()
@@ -412,7 +423,7 @@ extension CommandExecutor {
                 calls.count(row, failed: reply.isError)
             }
             if scriptTrace.isOn, !context.report.isSuspended {
-                trace(request, row, from: &script, in: context.database)
+                trace(request, row, from: &script, on: machine, in: context.database)
             }
         } catch {
             reply.error(error.text)

@@ -53,6 +53,15 @@ package struct ScriptTrace {
         omittedCount += other.omittedCount
     }
 
+    /// Empties the trace of one run, and adds its calls unless the request runs again.
+    @inline(never)
+    mutating func release(_ held: inout ScriptTrace, isFinal: Bool) {
+        let run = held.take()
+        guard isFinal, keepsCalls else { return }
+        for call in run.calls { add(call.request.span, in: call.database) }
+        omittedCount += run.omittedCount
+    }
+
     package mutating func take() -> (calls: [Call], omittedCount: Int) {
         byteCount = 0
         return (exchange(&calls, with: []), exchange(&omittedCount, with: 0))

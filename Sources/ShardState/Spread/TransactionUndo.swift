@@ -1,5 +1,7 @@
 import Commands
 import Keyspace
+import Primitives
+import RESP
 import Topology
 
 /// One undo log for a whole transaction, whose script may come upon keys that the shard lacks.
@@ -11,6 +13,24 @@ package struct TransactionUndo {
 }
 
 extension CommandExecutor {
+    /// Starts a transaction with a script. All its commands draw from the first ``ScriptSeed``, because they run again with the script.
+    @inline(never)
+    package func prepareReruns(
+        of request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext
+    ) {
+        machine.heldCalls = ScriptTrace()
+        var frame = RequestFrame()
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            let bytes = word.extracting(droppingFirst: 1)
+            guard TransactionRequest.Queued(word) == .command,
+                let row = parseKept(bytes, into: &frame), table.rows[row].mayRunScript
+            else { continue }
+            let script = Request(bytes: bytes, frame: frame)
+            if let seed = ScriptSeed.find(in: script[0]) { return context.seed = seed }
+        }
+    }
+
     package func beginTransactionUndo(
         on machine: StateMachine, _ context: borrowing ExecutionContext
     ) {
@@ -25,6 +45,11 @@ extension CommandExecutor {
     package mutating func endTransactionUndo(
         on machine: StateMachine, _ context: inout ExecutionContext
     ) {
+        defer {
+            if scriptTrace.isOn, !context.report.isSuspended {
+                scriptTrace.release(&machine.heldCalls, isFinal: context.report.wait == nil)
+            }
+        }
         guard !context.report.isSuspended || continuation.awaitsGrant,
             let undo = machine.transactionUndo.take()
         else { return }
