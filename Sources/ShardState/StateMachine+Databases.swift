@@ -42,6 +42,11 @@ extension StateMachine {
         return numberedDatabases[number].keyspace.memoryByteCount - borrowedByteCount(of: database)
     }
 
+    func storedByteCount(of key: Span<UInt8>, in database: DatabaseID) -> Int {
+        guard let number = database.number else { return keyspace.storedByteCount(of: key) }
+        return numberedDatabases[number].keyspace.storedByteCount(of: key)
+    }
+
     /// No key's deadline is earlier; `nil` when no key has one.
     package var earliestDeadlineBound: Int64? {
         var earliest = keyspace.earliestDeadlineBound
@@ -248,7 +253,7 @@ extension StateMachine {
 
     /// Begins a walk through all databases that have keys, and the sharded one.
     package func beginWalk(missesChangedKeys: Bool = false) {
-        hasWalkOverflowed = false
+        (hasWalkOverflowed, mayBeInSnapshot) = (false, true)
         keyspace.beginSnapshot(missesChangedKeys: missesChangedKeys)
         for database in numberedDatabases where database.keyspace.keyCount > 0 {
             database.keyspace.beginSnapshot(missesChangedKeys: missesChangedKeys)
@@ -280,7 +285,13 @@ extension StateMachine {
             let current = numberedDatabases.first { $0.keyspace.isSnapshotUnderWay }
             _ = current?.keyspace.continueSnapshot(byteBudget: byteBudget)
         }
-        return !isSnapshotUnderWay
+        mayBeInSnapshot = isSnapshotUnderWay
+        return !mayBeInSnapshot
+    }
+
+    func snapshotOutputByteCount(of database: DatabaseID) -> Int {
+        guard let number = database.number else { return keyspace.snapshotOutputByteCount }
+        return numberedDatabases[number].keyspace.snapshotOutputByteCount
     }
 
     package var snapshotOutputByteCount: Int {

@@ -36,6 +36,8 @@ package final class StateMachine {
     var scriptRefusal: CommandError?
     /// Part of the replicated state.
     package internal(set) var ledger = KeyLedger()
+    /// True while ``isSnapshotUnderWay``, which is too slow to ask for each write.
+    var mayBeInSnapshot = false
     /// Of the running request.
     package var discovery = KeyDiscovery()
     /// The calls of the running request's scripts, while a detour may still undo them.

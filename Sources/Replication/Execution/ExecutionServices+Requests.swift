@@ -265,19 +265,14 @@ extension ExecutionServices where Self: ~Copyable {
         } else {
             resume(&progress)
         }
-        // During a snapshot even an `EXPIRE` first copies its key's whole value, which adds up in a long transaction.
-        let copiedBefore =
-            queued.count > longTransactionCount && machine.isSnapshotUnderWay
-            ? machine.snapshotOutputByteCount : nil
         // A read that must wait for an entry is done again.
         while progress.position < queued.upperBound,
             !context.report.sawUncertainDeadline || context.isBound
         {
             let position = progress.position
-            var work =
+            let work =
                 progress.work &+ progress.spentByteCount &+ executor.workInTurn &- workBefore
                 &+ position &* workOfQueued
-            if let copiedBefore { work &+= machine.snapshotOutputByteCount &- copiedBefore }
             guard work <= context.inlineWork else {
                 return suspend(progress, replyFrom: replyStart, &context)
             }
@@ -420,5 +415,3 @@ private let writeWorkLimit = 1 << 30
 private let workOfArgument = 2048
 /// The ``CommandReport/work`` of a small command in a transaction.
 private var workOfQueued: Int { 512 }
-/// Shorter transactions are not worth a look at the snapshot for each command.
-private var longTransactionCount: Int { 64 }

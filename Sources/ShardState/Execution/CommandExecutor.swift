@@ -239,7 +239,9 @@ package struct CommandExecutor: ~Copyable {
             if machine.mayHaveShardedStreams {
                 try protectShardedStreams(from: request, row: row, on: machine, context)
             }
-            if machine.isHeard {
+            if machine.mayBeInSnapshot {
+                try writeDuringSnapshot(row, body, request, on: machine, &context, into: &reply)
+            } else if machine.isHeard {
                 try writeHeard(row, request, on: machine, &context, into: &reply)
             } else {
                 try machine.write(body, request, isHeard: false, &context, &reply)
@@ -261,6 +263,32 @@ package struct CommandExecutor: ~Copyable {
         } else if table.rows[row].shardedUse == .streamSet {
             machine.noteCapture(at: request[1], context)
         }
+    }
+
+    /// Counts a snapshot's copies as the write's work: even an `EXPIRE` first copies its key's value, unless that is large.
+    @inline(never)
+    private mutating func writeDuringSnapshot(
+        _ row: Int, _ body: WriteBody, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) throws(CommandError) {
+        let database = context.database
+        // A script's own meter has only the work that is the same on all replicas.
+        var work = context.isInScript ? workInTurn : 0
+        if request.count > context.inlineWork / snapshotCopyByteLimit {
+            for index in table.rows[row].keys.indices(in: request) ?? [] {
+                work += min(
+                    snapshotCopyByteLimit, machine.storedByteCount(of: request[index], in: database)
+                )
+            }
+        }
+        try context.willWork(work)
+        let before = machine.snapshotOutputByteCount(of: database)
+        if machine.isHeard {
+            try writeHeard(row, request, on: machine, &context, into: &reply)
+        } else {
+            try machine.write(body, request, isHeard: false, &context, &reply)
+        }
+        workInTurn += max(0, machine.snapshotOutputByteCount(of: database) - before)
     }
 
     /// Refuses a write that would change a sharded stream's name without its partitions.
@@ -666,6 +694,9 @@ extension ReplyWriter {
 
 /// About the ``CommandReport/work`` that each word of a request causes.
 var workOfWord: Int { 256 }
+
+/// About the most that a snapshot copies of a key before a change. It writes larger values later, in parts.
+private var snapshotCopyByteLimit: Int { 16 << 10 }
 
 /// A larger request is timed on its own.
 package var briefByteCount: Int { 1024 }
