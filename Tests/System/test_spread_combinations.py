@@ -13,7 +13,7 @@ import pytest
 import redis
 from harness import wait_until
 from redis.crc import key_slot
-from test_spread import SETTINGS, client_of, configure, connect, martlet, raw, spread
+from test_spread import SETTINGS, client_of, configure, connect, contents, martlet, raw, spread
 from test_spread_loans import load
 
 SHARDS = range(4)
@@ -32,6 +32,31 @@ def leader_of(nodes, shard):
     leader = next(row["leader"] for row in report["shards"] if row["slots"][0][0] == shard * 4096)
     address = next(row["cluster"] for row in report["nodes"] if row["id"] == leader)
     return next(node["number"] for node in nodes.nodes if address.endswith(f":{node['cluster_port']}"))
+
+
+def set_back_clock(nodes, shard):
+    """The followers take the last heartbeat for the present when they resume, so the shard's clock loses their pause."""
+    leader = leader_of(nodes, shard)
+    with nodes.connect(leader) as link:
+        link.run("SET", key_of("awake:", shard), "1")
+    followers = [node["pid"] for node in nodes.nodes if node["number"] != leader]
+    for pid in followers:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        time.sleep(0.15)
+        os.kill(nodes.nodes[leader - 1]["pid"], signal.SIGKILL)
+        time.sleep(4)
+    finally:
+        for pid in followers:
+            os.kill(pid, signal.SIGCONT)
+    nodes.restart(leader)
+    nodes.wait_ready()
+
+
+def assert_fair(winners):
+    counts = collections.Counter(map(shard_of, winners))
+    # Fair draws miss these bounds less than once in a million runs.
+    assert all(6 <= counts[shard] <= 58 for shard in SHARDS) and len(set(winners)) > 100, counts
 
 
 @pytest.fixture(scope="module")
@@ -65,22 +90,7 @@ def configured(nodes, parameters):
 def test_the_token_of_a_free_lock_rises_across_moves(lagging):
     with harness.cluster(3, SETTINGS[1:]) as nodes:
         nodes.hold_leaders()
-        # The followers take the last heartbeat for the present when they resume, so the shard's clock loses their pause.
-        leader = leader_of(nodes, lagging)
-        with nodes.connect(leader) as link:
-            link.run("SET", key_of("awake:", lagging), "1")
-        followers = [node["pid"] for node in nodes.nodes if node["number"] != leader]
-        for pid in followers:
-            os.kill(pid, signal.SIGSTOP)
-        try:
-            time.sleep(0.15)
-            os.kill(nodes.nodes[leader - 1]["pid"], signal.SIGKILL)
-            time.sleep(4)
-        finally:
-            for pid in followers:
-                os.kill(pid, signal.SIGCONT)
-        nodes.restart(leader)
-        nodes.wait_ready()
+        set_back_clock(nodes, lagging)
         client, locks = client_of(nodes), [key_of("lock:", shard) for shard in SHARDS]
 
         def tokens():
@@ -154,9 +164,60 @@ def test_a_draw_is_not_repeated_for_a_loan(nodes, client, draw, tickets, in_tran
     script = f"local key = 'cache:' .. {draw} redis.call('incr', key) return key"
     clients = [client_of(nodes, number) for number in (1, 2, 3)]
     winners = [clients[number % 3].pipeline(transaction=in_transaction).eval(script, 1, tickets).execute()[0] for number in range(120)]
-    counts = collections.Counter(map(shard_of, winners))
-    # Fair draws miss these bounds less than once in a million runs.
-    assert all(6 <= counts[shard] <= 58 for shard in SHARDS) and len(set(winners)) > 100, counts
+    assert_fair(winners)
+
+
+def test_a_large_script_does_not_draw_again(nodes, client):
+    script = "local key = 'cache:' .. math.random(0, 3999) redis.call('exists', key) return key .. ' ' .. ARGV[1]:sub(-3)"
+    client, winners = client_of(nodes, leader_of(nodes, 0)), []
+    for number in range(100, 220):
+        winner, echo = client.eval_ro(script, 0, "x" * (1 << 20) + str(number)).split()
+        assert echo == str(number)
+        winners.append(winner)
+    assert_fair(winners)
+
+
+def test_a_command_beside_a_script_does_not_draw_again(client):
+    script = "local key = redis.call('spop', KEYS[1]) redis.call('incr', key) return key"
+    winners = []
+    for number in range(120):
+        client.sadd("tickets", *(key_of(f"cache:{number}:{copy}:", shard) for shard in SHARDS for copy in range(10)))
+        winners.append(client.pipeline().spop("tickets", 39).eval(script, 1, "tickets").execute()[1])
+    assert_fair(winners)
+
+
+@pytest.mark.parametrize("pause", ["", "for i = 1, 3e6 do end"], ids=["inline", "worker"])
+@pytest.mark.parametrize("in_transaction", [False, True])
+@pytest.mark.parametrize(("form", "call"), [("EVAL", "incr"), ("EVAL_RO", "get")])
+def test_monitor_shows_only_the_last_run(nodes, client, form, call, in_transaction, pause):
+    home, key = leader_of(nodes, 0), key_of("cache:", 2)
+    client = client_of(nodes, home)
+    with raw(nodes, home) as monitor:
+        monitor.run("MONITOR")
+        pipeline = client.pipeline(transaction=in_transaction)
+        pipeline.execute_command(form, f"redis.call('{call}', 'first')", 0)
+        pipeline.execute_command(form, f"redis.call('{call}', 'second') {pause} redis.call('{call}', '{key}')", 0).execute()
+        client.eval("redis.call('incr', 'last')", 0)
+        lines = []
+        while not (line := monitor.reply().decode()).endswith('"last"\r\n'):
+            lines.append(line)
+    assert [line.split('"')[-2] for line in lines if " lua]" in line] == ["first", "second", key]
+    assert sum("'second'" in line for line in lines) == 1
+
+
+def test_keys_that_no_loan_can_bring_are_refused(client):
+    tag = "cache:{" + key_of("", 2) + "}"
+    client.mset({f"{tag}a": 1, "home": 1})
+    scan = "redis.call('incr', ARGV[1]) return redis.call('keys', ARGV[2])"
+    assert client.eval(scan, 1, f"{tag}a", f"{tag}a", f"{tag}*") == [f"{tag}a"]
+    with pytest.raises(redis.ResponseError, match="can't scan"):
+        client.eval(scan, 1, f"{tag}a", "home", f"{tag}*")
+    assert client.get("home") == "1"
+    read = f"return redis.call('get', '{tag}a')"
+    assert client.pipeline().incr("home").eval_ro(read, 1, f"{tag}a").execute() == [2, "2"]
+    assert client.get(f"{tag}a") == "2"
+    count, error = client.pipeline().incr("home").eval_ro(read, 0).execute(raise_on_error=False)
+    assert count == 3 and "must declare its keys" in str(error)
 
 
 def test_the_events_of_a_key_keep_their_order_across_loans(nodes, client):
@@ -199,3 +260,61 @@ def test_sort_within_a_hash_tag_works_during_a_move(nodes, client):
             assert client.llen("new:{a}list") == 1
         finally:
             spread(nodes, "--cancel")
+
+
+@pytest.mark.parametrize("limit", [{"maxmemory": "1mb"}, {"maxmemory-databases": "0:noeviction:1mb"}])
+def test_loans_and_moves_at_full_memory_lose_nothing(nodes, client, limit):
+    data = {f"{prefix}:{number}": f"{number:5}" * 1000 for prefix in ("cache", "new") for number in range(300)}
+    client.mset(data)
+    keys = [*(key_of("cache:", shard) for shard in SHARDS), "new:0"]
+    with configured(nodes, {"maxmemory-policy": "noeviction"} | limit):
+        nodes.wait_reported()
+        with pytest.raises(redis.ResponseError, match="maxmemory|quota"):
+            client.pipeline().append(keys[1], "x").append(keys[2], "x").execute()
+        assert client.pipeline().mget(list(data)).execute() == [list(data.values())]
+        assert client.eval("return redis.call('mget', unpack(ARGV))", 0, *keys) == [data[key] for key in keys]
+        assert client.pipeline().expire(keys[1], 9999).expire(keys[2], 9999).execute() == [True, True]
+        assert client.ttl(keys[1]) > 0
+        assert client.rename(keys[1], keys[2])
+        data[keys[2]] = data.pop(keys[1])
+        assert client.pipeline().getdel(keys[3]).getdel(keys[4]).execute() == [data.pop(key) for key in keys[3:]]
+        martlet("spread", connect(nodes), "--add", "new:", "--detach")
+        outcome = "spread prefixes: cache: new:\n" if "maxmemory" in limit else "waiting (OOM"
+        wait_until(lambda: outcome in martlet("spread", connect(nodes)), 20, lambda: martlet("spread", connect(nodes)))
+        assert contents(client) == data
+        doomed = list(data)[::2]
+        assert client.eval("return redis.call('del', unpack(ARGV))", 0, *doomed) == len(doomed)
+    spread(nodes, "--add", "new:")
+    assert contents(client) == dict(list(data.items())[1::2])
+    spread(nodes, "--remove", "new:")
+
+
+def test_a_lent_key_is_not_read_while_the_home_shard_is_down():
+    # With one replica for each shard, the home shard can fail alone.
+    with harness.cluster(3, (*SETTINGS, "cluster.replicas=1")) as nodes:
+        nodes.hold_leaders()
+        spread(nodes, "--add", "cache:")
+        home = leader_of(nodes, 0)
+        shard = next(shard for shard in SHARDS if leader_of(nodes, shard) != home)
+        owner, key, other = leader_of(nodes, shard), key_of("cache:", shard), key_of("cache:other:", shard)
+        client_of(nodes).mset({key: 0, other: "free"})
+        configure(nodes, "script-work-limit", "1000000000")
+        with raw(nodes, home) as writer:
+            writer.send("EVAL", "for i = 1, 2e8 do end return redis.call('incr', KEYS[2])", 2, "home", key)
+            wait_until(lambda: client_of(nodes, home).info("stats")["martlet_busy_shards"], 10, "the script has the key")
+            # The write is acknowledged, but its value can't be returned.
+            os.kill(nodes.nodes[owner - 1]["pid"], signal.SIGKILL)
+            assert writer.reply() == b":1\r\n"
+        nodes.kill(home)
+        nodes.restart(owner)
+        with contextlib.ExitStack() as stack:
+            reads = [("GET", key), ("MGET", key, other), ("EVAL_RO", "return redis.call('get', KEYS[1])", 1, key), ("SET", key, 5, "NX", "GET")]
+            readers = [(stack.enter_context(raw(nodes, number)), words) for number in (owner, 6 - home - owner) for words in reads]
+            for reader, _ in readers:
+                wait_until(lambda reader=reader: reader.run("GET", other) == b"$4\r\nfree\r\n", 30, "the owner serves its other keys")
+            for reader, words in readers:
+                reader.send(*words)
+            assert {reader.reply().split()[0] for reader, _ in readers} == {b"-CLUSTERDOWN"}
+        nodes.restart(home)
+        nodes.wait_ready()
+        assert client_of(nodes, owner).get(key) == "1"

@@ -1,7 +1,7 @@
 /* Makes one system call of a program fail (LD_PRELOAD). What it is told stands in variables:
 
    FAULT_CALL   access, fdatasync, fsync, getaddrinfo, pread, pwrite or readdir
-   FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works. With 0, fdatasync hangs.
+   FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works. With 0, fdatasync and pwrite hang.
    FAULT_PATH   a part of the path that the call concerns, or of the name that is looked up
    FAULT_WHILE  a file: without it nothing fails. If the variable is missing, it always does.
 
@@ -67,7 +67,11 @@ ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
 }
 
 ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {
-    return fails_on("pwrite", file) ? -1 : REAL(pwrite)(file, bytes, count, offset);
+    while (fails_on("pwrite", file)) {
+        if (errno != 0) return -1;
+        usleep(10000);
+    }
+    return REAL(pwrite)(file, bytes, count, offset);
 }
 
 struct dirent *readdir(DIR *folder) { return fails_on("readdir", dirfd(folder)) ? NULL : REAL(readdir)(folder); }
