@@ -21,6 +21,7 @@ import Topology
 /// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
 /// From level 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
+/// From level 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The directory has one block, with its state. Term, membership
 /// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
