@@ -15,6 +15,11 @@ struct AppendHistory {
         func isPipelined(before other: Call) -> Bool {
             connection == other.connection && sequence < other.sequence
         }
+
+        /// Whether it has certainly taken effect first.
+        func precedes(_ other: Call) -> Bool {
+            answered < other.sent || answered != HistoryEntry.openEnd && isPipelined(before: other)
+        }
     }
 
     struct Write {
@@ -70,7 +75,7 @@ struct AppendHistory {
             if call.sent > read.call.answered || read.call.isPipelined(before: call) {
                 return "\(id) is a later write"
             }
-            if let previous, precedes(call, previous) { return "\(id) preceded its predecessor" }
+            if let previous, call.precedes(previous) { return "\(id) preceded its predecessor" }
             let before = Array(read.ids[..<position].suffix(1))
             if let other = predecessors[id], other != before {
                 return "\(id) also follows \(other)"
@@ -88,12 +93,12 @@ struct AppendHistory {
                 writes.filter { $0.id == id }.map(\.call)
                     + reads.filter { $0.ids.first == id }.map(\.call)
             } ?? []
-        func isInLifetime(_ call: Call) -> Bool { proofs.contains { precedes($0, call) } }
+        func isInLifetime(_ call: Call) -> Bool { proofs.contains { $0.precedes(call) } }
         func isDue(_ call: Call, isWrite: Bool) -> Bool {
             switch read.freshness {
-            case .linearizable: precedes(call, read.call)
+            case .linearizable: call.precedes(read.call)
             case .bounded(let age):
-                precedes(call, read.call)
+                call.precedes(read.call)
                     && (call.answered + age < read.call.sent
                         || isWrite && call.isPipelined(before: read.call))
             case .cached(let node): bound.deadline(after: call.answered, on: node) < read.call.sent
@@ -112,10 +117,5 @@ struct AppendHistory {
             return "\(other.ids) at \(timeText(other.call.answered))"
         }
         return nil
-    }
-
-    private func precedes(_ one: Call, _ other: Call) -> Bool {
-        one.answered < other.sent
-            || one.answered != HistoryEntry.openEnd && one.isPipelined(before: other)
     }
 }

@@ -47,6 +47,7 @@ package enum MixedPath: String, CaseIterable, Sendable {
     case outOfMemory = "writes refused for memory"
     case search = "searches"
     case token = "fencing tokens"
+    case time = "script times"
     case script = "scripts"
 }
 

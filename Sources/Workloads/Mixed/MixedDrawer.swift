@@ -16,12 +16,12 @@ struct MixedDrawer {
     }
 
     static let keyPrefix = "m"
-    static let lockPrefix = "l"
+    private static let lockPrefix = "l"
+    private static let clockPrefix = "t"
     /// Keys that begin with `mh` stay on the home shard.
-    static let spreadPrefixes = ["ma", "mb", lockPrefix]
+    static let spreadPrefixes = ["ma", "mb", lockPrefix, clockPrefix]
     /// Appended values stay below this size, and ballast is larger.
     static let smallValueByteCount = 400
-    static let longestTTLMilliseconds = 200
 
     private static let appendsPerKey = 24
     private static let meanBallastByteCount = 1_500
@@ -68,6 +68,10 @@ struct MixedDrawer {
             uses(.scripts, percent: 35) ? generator.choice(of: [0, steps.count / 2]) : steps.count
         request.direct += steps[..<scriptStart]
         request.scripted = Array(steps[scriptStart...])
+        if !request.scripted.isEmpty, generator.chance(percent: 25) {
+            let time = MixedRequest.Step.time(key: "\(Self.clockPrefix)\(generator.below(2))")
+            request.scripted = (isMultiKey ? request.scripted : []) + [time]
+        }
         request.declaredKeys = request.scripted.map { $0.commands[0][1] }.filter { _ in
             !uses(.multiKeyRequests, percent: 40)
         }
@@ -109,7 +113,7 @@ struct MixedDrawer {
         if isTransient, generator.chance(percent: 30) {
             if generator.chance(percent: 40) { return .remove(key: key) }
             return .expire(
-                key: key, milliseconds: generator.choice(of: [1, 20, Self.longestTTLMilliseconds]))
+                key: key, milliseconds: generator.choice(of: [1, 20, 200]))
         }
         active[position].appendCount += 1
         if active[position].appendCount == Self.appendsPerKey {

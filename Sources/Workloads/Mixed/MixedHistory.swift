@@ -7,7 +7,8 @@ struct MixedHistory {
     /// Whether keys without a TTL may be evicted.
     private let evictsAllKeys: Bool
     private var keys = SortedMap<String, AppendHistory>()
-    private var tokens = SortedMap<String, [(call: Call, token: Int64)]>()
+    /// Fencing tokens and script times, by key.
+    private var risingValues = SortedMap<String, [(call: Call, value: Int64)]>()
     /// The appends of each request that has several.
     private var atomicAppends: [[(key: String, id: Int)]] = []
     /// `nil` without a capture rule.
@@ -77,7 +78,14 @@ struct MixedHistory {
                             freshness: freshness)
                     ))
             case .acquire(let lock, _):
-                if case .integer(let token)? = own.first { add(token, of: lock, call) }
+                if case .integer(let token)? = own.first {
+                    add(rising: token, .token, of: lock, call)
+                }
+            case .time(let key):
+                guard let parts = own.last?.words.compactMap({ Int64($0) }), parts.count == 2 else {
+                    break
+                }
+                add(rising: parts[0] * 1_000_000 + parts[1], .time, of: key, call)
             case .search(let search):
                 guard !own.isEmpty else { break }
                 if case .array = own[1] { marks[.search] += 1 }
@@ -115,18 +123,18 @@ struct MixedHistory {
                 ? .capturedEviction : name == "expired" ? .capturedExpiry : .capturedEvent] += 1
     }
 
-    private mutating func add(_ token: Int64, of lock: String, _ call: Call) {
-        if let earlier = tokens[lock]?.last(where: {
-            $0.token == token
-                || $0.token > token
-                    && ($0.call.answered < call.sent || $0.call.isPipelined(before: call))
-        }) {
+    private mutating func add(rising value: Int64, _ path: MixedPath, of key: String, _ call: Call)
+    {
+        let earlier = risingValues[key]?.last {
+            $0.value == value || $0.value > value && $0.call.precedes(call)
+        }
+        if let earlier {
             complain(
-                "\(lock) got the token \(token), after \(earlier.token) at \(timeText(earlier.call.answered))",
+                "the \(path.rawValue) of \(key) are \(earlier.value) at \(timeText(earlier.call.answered)), and then \(value)",
                 at: call.answered)
         }
-        tokens[lock, default: []].append((call, token))
-        marks[.token] += 1
+        risingValues[key, default: []].append((call, value))
+        marks[path] += 1
     }
 
     private subscript(key: String) -> AppendHistory {

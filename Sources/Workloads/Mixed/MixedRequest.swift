@@ -12,6 +12,8 @@ struct MixedRequest {
         case read(key: String)
         /// Takes a lock for a moment, as a new owner.
         case acquire(lock: String, id: Int)
+        /// Writes a key and reads `TIME`, in a script.
+        case time(key: String)
         /// One of ``IndexedWrites``. It may fail.
         case indexedWrite([String])
         case search(DrawnSearch)
@@ -34,6 +36,7 @@ struct MixedRequest {
             case .expire(let key, let milliseconds): [["PEXPIRE", key, "\(milliseconds)"]]
             case .read(let key): [["GET", key]]
             case .acquire(let lock, let id): [["LOCK.ACQUIRE", lock, "\(id)", "PX", "5"]]
+            case .time(let key): [["INCR", key], ["TIME"]]
             case .indexedWrite(let words): [words]
             case .search(let search): search.commands
             }
@@ -42,7 +45,7 @@ struct MixedRequest {
         var isRead: Bool {
             switch self {
             case .read, .search: true
-            case .append, .replace, .remove, .expire, .acquire, .indexedWrite: false
+            case .append, .replace, .remove, .expire, .acquire, .time, .indexedWrite: false
             }
         }
     }
