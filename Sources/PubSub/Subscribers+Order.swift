@@ -16,7 +16,8 @@ extension Subscribers {
             return false
         }
         guard feeds[source].heldSince != nil else {
-            return feeds[source].delivered.map(dependency.isMet) ?? true
+            // A feed that has yet to open will replay the events since the subscription was requested.
+            return feeds[source].delivered.map(dependency.isMet) ?? !changes.awaits(source)
         }
         // The parent is still before the split, and may itself wait for `group`.
         return feeds.groups.contains {
