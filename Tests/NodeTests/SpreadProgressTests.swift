@@ -83,6 +83,26 @@ import Topology
         try expect(borrowedCount(), above: before, "other requests borrow the stream")
     }
 
+    @Test("a new subscriber gets a key's events in order though one of its feeds opens late")
+    func lateFeed() throws {
+        let rig = try makeRig(rules: "2 0 =user:")
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 9),
+            values: [ParameterValue("notify-keyspace-events", "KA")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 200)
+        let (subscriber, channel) = (rig.connect(2, .plain), "__keyspace@0__:user:{a}")
+        rig.deliversBulk = { $0 != 2 || $1 != 0 }
+        try require(rig.run([["SUBSCRIBE", channel]], on: subscriber).isEmpty)
+        rig.advance(milliseconds: 20)
+        try require(ask(rig, "MSETNX", "user:{a}", "v", "home", "v") == ":1\r\n")
+        try require(ask(rig, "DEL", "user:{a}") == ":1\r\n")
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 3000)
+        let words = rig.take(subscriber).split(separator: "\r\n")
+        expect(words.filter { $0 == "set" || $0 == "del" }, equals: ["set", "del"])
+    }
+
     @Test("a request that waits for its route keeps its shard awake", arguments: [false, true])
     func waitingForRoute(usesFastPaths: Bool) throws {
         let rig = try makeRig(rules: "2 0 =user:", usesFastPaths: usesFastPaths)

@@ -22,6 +22,22 @@ import Workloads
         }
     }
 
+    @Test("the mixed seeds of CI combine any three features, with and without each fourth")
+    func featureCombinations() throws {
+        let all = Feature.allCases
+        let masks = try (0..<300).map { (offset: UInt64) in
+            let plan = SimulationPlan(seed: SimulationPlan.firstMixedSeed + offset, bug: nil)
+            let features = try require(plan.features)
+            return all.indices.reduce(0) { $0 | (features.contains(all[$1]) ? 1 << $1 : 0) }
+        }
+        let everything = 1 << all.count - 1
+        for triple in 0...everything where triple.nonzeroBitCount == 3 {
+            let having = masks.filter { $0 & triple == triple }
+            expect(having.reduce(0, |), equals: everything)
+            expect(having.reduce(everything, &), equals: triple)
+        }
+    }
+
     @Test("the script drill makes a valid call of every command that scripts may call")
     func scriptCommands() throws {
         let plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)

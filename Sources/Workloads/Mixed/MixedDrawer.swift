@@ -31,6 +31,8 @@ struct MixedDrawer {
     private var generator: SeededGenerator
     /// The keys that are appended to. Each is replaced after ``appendsPerKey`` appends.
     private var active: [(name: String, appendCount: Int)] = []
+    /// The positions in ``active`` that the current pipeline uses. With few, its requests depend on their order.
+    private var focus: [Int] = []
     private var ballast: [String] = []
     /// The ballast that was never written.
     private var unwritten: [String] = []
@@ -49,7 +51,10 @@ struct MixedDrawer {
     /// - Parameter maySearch: False for RESP3 connections, whose search replies have another shape.
     /// - Returns: Requests that are sent together.
     mutating func pipeline(maySearch: Bool) -> [MixedRequest] {
-        (0..<generator.choice(of: [1, 1, 2, 4])).map { _ in request(maySearch: maySearch) }
+        focus = Array(
+            generator.shuffle(Array(active.indices)).prefix(
+                generator.choice(of: [2, active.count])))
+        return (0..<generator.choice(of: [1, 1, 2, 4])).map { _ in request(maySearch: maySearch) }
     }
 
     private mutating func request(maySearch: Bool) -> MixedRequest {
@@ -92,8 +97,8 @@ struct MixedDrawer {
     private mutating func keySteps(isMultiKey: Bool) -> [MixedRequest.Step] {
         let count = isMultiKey ? generator.number(in: 2...4) : 1
         // These are mostly cold, and so the likely victims of eviction.
-        if generator.chance(percent: 10) {
-            return (0..<count).map { _ in .read(key: generator.choice(of: keys)) }
+        if generator.chance(percent: ballast.isEmpty ? 5 : 20) {
+            return (0..<count * count).map { _ in .read(key: generator.choice(of: keys)) }
         }
         if !ballast.isEmpty, generator.chance(percent: 25) {
             return (0..<min(count, 2)).map { _ in
@@ -102,7 +107,7 @@ struct MixedDrawer {
             }
         }
         let readPercent = generator.choice(of: [100, 20, 20])
-        return generator.shuffle(Array(active.indices)).prefix(count).map {
+        return generator.shuffle(focus).prefix(count).map {
             generator.chance(percent: readPercent) ? .read(key: active[$0].name) : write(to: $0)
         }
     }

@@ -12,7 +12,7 @@ MARTLET = ROOT / ".build/release/martlet"
 LOGS = ROOT / ".build/test-logs"
 PARTS = ["lint", "unit", "fuzz", "simulate", "teeth", "asserts", "model", "system", "bench", "quickstart"]
 DEFAULT_SEEDS = (1, 20)
-# A family runs as one batch, because a batch must reach every rare path of its scenario.
+# Each range runs as one batch, because a batch must reach every rare path of its scenario.
 SEED_FAMILIES = [
     (1, 294),  # crashes, partitions and disk faults
     (1000001, 1000040),  # messages, keyspace events and tracking
@@ -25,6 +25,7 @@ SEED_FAMILIES = [
     (7000015, 7000015),  # and nodes without a replica delegate reads
     (8000001, 8000006),  # a stream captures keys of several shards
     (9000001, 9000004),  # searches are compared with scans
+    *((first, first + 49) for first in range(10000001, 10000301, 50)),  # random combinations of features
 ]
 # CI runs the family that starts with the seed when something at or below one of the paths has changed.
 FAMILY_PATHS = {
@@ -37,6 +38,7 @@ FAMILY_PATHS = {
     7000001: ["Sources/Node/Spread", "Sources/ShardState/Spread"],
     8000001: ["Sources/Node/Capture", "Sources/ShardState/Capture"],
     9000001: ["Sources/Search"],
+    10000001: ["Sources/Node", "Sources/PubSub", "Sources/Replication", "Sources/ShardState"],
 }
 CALIBRATION_SEEDS = "295..304"
 TEETH_PARTS = 4
