@@ -50,8 +50,11 @@ import Testing
         try require(
             rig.run([["SETNX", "k", "1"]], on: producer) == ":1\r\n",
             "other writes overtake a request of this length")
+        // This write is forwarded in parts but logged whole, so the leader doesn't delay the pop behind it.
         rig.receive(
-            isBehindWrite ? [["SET", "k", long], Self.pop] : [["BLPOP", long, "q", "0"]], on: worker
+            isBehindWrite
+                ? [["SET", "k", String(long.prefix(170))], Self.pop] : [["BLPOP", long, "q", "0"]],
+            on: worker
         )
         rig.end(worker)
         expect(rig.run([Self.push], on: producer), equals: ":1\r\n")

@@ -50,9 +50,12 @@ import Testing
         expect(rig.run([script], on: writer), equals: ":3\r\n")
     }
 
-    @Test("the counts that a deposed hub sends to a mirror don't keep its subscribers connected")
-    func deposedHub() throws {
-        let rig = try makeRig()
+    /// Below ``ApplyLevel/loggedMessages``, it still acknowledges subscriptions and sends their counts to mirrors.
+    @Test(
+        "new subscriptions don't keep a deposed hub's subscribers connected",
+        arguments: [ApplyLevel.loggedMessages - 1, ApplyLevel.newest])
+    func deposedHub(level: UInt16) throws {
+        let rig = try makeRig(level: level)
         rig.lead(0, group: 2)
         let subscriber = client(of: rig, node: 0, "SUBSCRIBE", "a")
         expect(rig.run([script], on: client(of: rig, node: 0, "SELECT", "9")), equals: ":1\r\n")

@@ -244,6 +244,31 @@ import Topology
         expect(rig.take(subscriber), equals: messages("1", "2", "3"))
     }
 
+    @Test("a recovered reply waits for the relay of its message, so that no PUBLISH overtakes it")
+    func recoveredBeforeRelay() throws {
+        rig.lead(1, group: 2)
+        advance(300)
+        let subscriber = client(["SUBSCRIBE", "c"])
+        let writer = client(["SELECT", "9"], script("1"))
+        // Neither the leader nor its successor reaches the channel's shard.
+        rig.deliversBulk = { from, to in to != 0 || from == 3 }
+        try require(rig.run([script("2"), ["PUBLISH", "c", "3"]], on: writer).isEmpty)
+        rig.lead(2, group: 2)
+        rig.crash(1)
+        rig.unlink(1)
+        advance(500)
+        try require(rig.leader(of: 2) == 2)
+        expect(rig.take(writer), equals: "")
+        rig.deliversBulk = { _, _ in true }
+        try rig.start(1)
+        rig.unlink(0)
+        rig.link()
+        advance(3000)
+        expect(rig.take(writer), equals: ":7\r\n:1\r\n")
+        expect(rig.counters(3).recoveredReplies, equals: 1)
+        expect(rig.take(subscriber), equals: messages("1", "2", "3"))
+    }
+
     @Test(
         "a successor relays a message that it has received only in a snapshot, after a long outage")
     func outboxInSnapshot() {
