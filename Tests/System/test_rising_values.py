@@ -170,3 +170,24 @@ def test_time_rises_and_runs_when_a_key_changes_shards(way, lagging):
         assert all(later - earlier > 190_000 for earlier, later in zip(history[-1], times(), strict=True))
         expire = NOW + "redis.call('PEXPIREAT', KEYS[1], math.floor(now / 1000) + 5000) return redis.call('PTTL', KEYS[1])"
         assert all(client.eval(expire, 1, key) >= 5000 for key in keys)
+
+
+def test_the_lead_of_time_survives_a_restart_from_snapshots():
+    with harness.cluster(3, SETTINGS[1:]) as nodes:
+        nodes.hold_leaders()
+        spread(nodes, "--add", "cache:")
+        set_back_clock(nodes, 0)
+        client, key = client_of(nodes), key_of("cache:", 2)
+        client.eval(STORE_TIME, 1, key)
+        client.eval(STORE_TIME, 2, key, "home")
+        lead = NOW + "redis.call('SET', 'home', 1, 'PX', 1000) return now / 1000 - redis.call('PEXPIRETIME', 'home') + 1000"
+        before = client.eval(lead, 0)
+        assert before > 2000 and client.wait(2, 0) == 2
+        for number in (1, 2, 3):
+            client_of(nodes, number).save()
+            nodes.kill(number)
+            nodes.restart(number)
+            nodes.wait_ready()
+        # Without a lead, TIME would have waited for the shard's clock by now.
+        time.sleep(before / 1000)
+        assert before / 2 < client_of(nodes).eval(lead, 0) < before
