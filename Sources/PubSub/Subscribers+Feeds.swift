@@ -28,16 +28,6 @@ extension Subscribers {
                 invalidateAll(of: group, using: &services)
             }
         }
-        let isAwaited = feeds[group].target != nil || feeds[group].nextTerm != nil
-        if isAwaited && now.milliseconds(since: feeds[group].heardAt) >= FeedTimes.silence
-            || feeds[group].lastChance.map({ now >= $0 }) ?? false
-        {
-            interrupt(group, now: now, using: &services)
-        }
-        if let since = feeds[group].interruptedAt, Self.isOverdue(since: since, now: now, services)
-        {
-            lose(group, now: now, using: &services)
-        }
         guard let target, feeds.mayOpen(group, now: now) else { return }
         // The parent has the messages of a child's channels up to the split.
         let wanted = ([group] + feeds.heldChildren(of: group)).flatMap {
@@ -55,6 +45,24 @@ extension Subscribers {
         }
         if group == services.cluster.channelHub, services.countMirror.isOn {
             feeds.tell(group, .mirror, detail: 1)
+        }
+    }
+
+    /// Closes a silent feed, and gives up one that has failed to resume.
+    ///
+    /// No request may call it: it can disconnect the requester, whose pipeline would continue without a reply.
+    package mutating func checkTimeouts(
+        of group: GroupID, now: Instant, using services: inout LoopServices
+    ) {
+        let isAwaited = feeds[group].target != nil || feeds[group].nextTerm != nil
+        if isAwaited && now.milliseconds(since: feeds[group].heardAt) >= FeedTimes.silence
+            || feeds[group].lastChance.map({ now >= $0 }) ?? false
+        {
+            interrupt(group, now: now, using: &services)
+        }
+        if let since = feeds[group].interruptedAt, Self.isOverdue(since: since, now: now, services)
+        {
+            lose(group, now: now, using: &services)
         }
     }
 

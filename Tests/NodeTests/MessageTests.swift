@@ -180,6 +180,21 @@ import Topology
         expect(rig.take(subscriber).hasPrefix("-CLUSTERDOWN") && rig.isClosed(subscriber))
     }
 
+    @Test("a request that meets an overdue feed does not lose its place among the replies")
+    func overdueFeed() throws {
+        let subscriber = client(["SUBSCRIBE", "a"])
+        for node in 0..<2 {
+            rig.crash(node)
+            rig.unlink(node)
+        }
+        rig.advance(milliseconds: 3000)
+        try require(!rig.isClosed(subscriber))
+        rig.skip(milliseconds: 5000)
+        expect(rig.run([["SUBSCRIBE", "b"], ["PING"]], on: subscriber), equals: "")
+        rig.advance(milliseconds: 6000)
+        expect(rig.isClosed(subscriber) && !rig.take(subscriber).lowercased().contains("pong"))
+    }
+
     @Test("a transaction's message comes before what its client publishes next")
     func order() {
         rig.lead(1, group: 2)

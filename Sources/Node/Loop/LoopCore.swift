@@ -123,6 +123,9 @@ package struct LoopCore: ~Copyable {
         takeReplicaEvents(now: now)
         if subscribers.isActive {
             replicas.isPolling = true
+            for group in subscribers.feeds.groups {
+                subscribers.checkTimeouts(of: group, now: now.boot, using: &services)
+            }
             aimFeeds(now: now)
             replicas.isPolling = false
             subscribers.tick(now: now.boot, using: &services)
