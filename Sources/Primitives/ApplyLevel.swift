@@ -135,6 +135,8 @@ package enum ApplyLevel {
     package static let pathFilters: UInt16 = 16
     /// A read of a stream needs no custody of its dead letters, which a read-only script could not declare.
     package static let streamReadsAlone: UInt16 = 16
+    /// Fencing tokens skip ahead in a forced recovery, and a script's `TIME` travels with spread keys.
+    package static let risingValues: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

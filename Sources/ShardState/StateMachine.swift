@@ -37,7 +37,7 @@ package final class StateMachine {
     /// Part of the replicated state.
     package internal(set) var ledger = KeyLedger()
     /// True while ``isSnapshotUnderWay``, which is too slow to ask for each write.
-    var mayBeInSnapshot = false
+    package internal(set) var mayBeInSnapshot = false
     /// Of the running request.
     package var discovery = KeyDiscovery()
     /// The calls of the running request's scripts, while a detour may still undo them.

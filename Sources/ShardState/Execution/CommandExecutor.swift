@@ -267,7 +267,7 @@ package struct CommandExecutor: ~Copyable {
 
     /// Counts a snapshot's copies as the write's work: even an `EXPIRE` first copies its key's value, unless that is large.
     @inline(never)
-    private mutating func writeDuringSnapshot(
+    package mutating func writeDuringSnapshot(
         _ row: Int, _ body: WriteBody, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
@@ -312,7 +312,7 @@ package struct CommandExecutor: ~Copyable {
 
     /// The same for a ``DispatchTable/Row/isPlainWrite`` that nobody hears of, in a shard without sharded streams.
     @inline(__always)
-    package func write(
+    package mutating func write(
         plain row: Int, _ body: WriteBody, handsOut: Bool, _ request: borrowing Request,
         on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
@@ -321,7 +321,11 @@ package struct CommandExecutor: ~Copyable {
         if handsOut { reply.byteLimit = reply.buffer.count + handedOutByteLimit }
         do throws(CommandError) {
             if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
-            try machine.write(body, request, isHeard: false, &context, &reply)
+            if machine.mayBeInSnapshot {
+                try writeDuringSnapshot(row, body, request, on: machine, &context, into: &reply)
+            } else {
+                try machine.write(body, request, isHeard: false, &context, &reply)
+            }
         } catch {
             reply.replace(by: error, isSuspended: context.report.isSuspended)
         }

@@ -76,8 +76,3 @@ package struct ScriptClock {
         return lastRead
     }
 }
-
-extension ApplyLevel {
-    /// Fencing tokens skip ahead in a forced recovery, and a script's `TIME` travels with spread keys.
-    static var risingValues: UInt16 { 16 }
-}
