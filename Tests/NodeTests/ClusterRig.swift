@@ -459,10 +459,15 @@ final class ClusterRig {
         }
     }
 
+    /// Lets time pass without a tick.
+    func moveClock(milliseconds: Int) {
+        now.boot = now.boot.advanced(milliseconds: milliseconds)
+        now.wallMilliseconds += Int64(milliseconds)
+    }
+
     /// Lets time pass with a single tick at its end.
     func skip(milliseconds: Int) {
-        now.boot = now.boot.advanced(milliseconds: milliseconds - 10)
-        now.wallMilliseconds += Int64(milliseconds - 10)
+        moveClock(milliseconds: milliseconds - 10)
         advance(milliseconds: 10)
     }
 

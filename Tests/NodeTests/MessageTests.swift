@@ -187,9 +187,9 @@ import Topology
             rig.crash(node)
             rig.unlink(node)
         }
-        rig.advance(milliseconds: 3000)
+        rig.advance(milliseconds: 4980)
         try require(!rig.isClosed(subscriber))
-        rig.skip(milliseconds: 5000)
+        rig.moveClock(milliseconds: 30)
         expect(rig.run([["SUBSCRIBE", "b"], ["PING"]], on: subscriber), equals: "")
         rig.advance(milliseconds: 6000)
         expect(rig.isClosed(subscriber) && !rig.take(subscriber).lowercased().contains("pong"))
