@@ -54,7 +54,14 @@ struct MixedDrawer {
         focus = Array(
             generator.shuffle(Array(active.indices)).prefix(
                 generator.choice(of: [2, active.count])))
-        return (0..<generator.choice(of: [1, 1, 2, 4])).map { _ in request(maySearch: maySearch) }
+        return (0..<generator.choice(of: [1, 1, 2, 4])).flatMap { _ in
+            let first = request(maySearch: maySearch)
+            // A plain write takes the shortest route, and so is the likeliest to overtake.
+            guard first.steps.count > 1, generator.chance(percent: first.isRead ? 60 : 15) else {
+                return [first]
+            }
+            return [first, MixedRequest(direct: [write(to: generator.choice(of: focus))])]
+        }
     }
 
     private mutating func request(maySearch: Bool) -> MixedRequest {
