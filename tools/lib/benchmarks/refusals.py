@@ -2,7 +2,9 @@
 
 Each violation comes at the end of its input. The baseline is a request with the same arguments that fails without examining them.
 """
+import pathlib
 import socket
+import statistics
 import time
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -147,13 +149,18 @@ class Node:
                 raise RuntimeError(f"the setup got {line!r}")
 
     def refuse(self, request: bytes, error: str) -> float:
-        """The milliseconds of CPU time, on all threads, until the reply. It must be an error that contains `error`."""
+        """The milliseconds of CPU time, on all threads, until the node is idle again. The reply must be an error that contains `error`."""
         before = self._idle_seconds()
         self._socket.sendall(request)
         line = self._replies.readline().decode()
         if not line.startswith("-") or error not in line:
             raise RuntimeError(f"expected an error with {error!r}, got {line!r}")
-        return (processes.scheduling(self._pid)[0] - before) * 1000
+        return (self._idle_seconds() - before) * 1000
+
+    def worker_milliseconds(self) -> float:
+        """The CPU time of the worker threads so far. It excludes reading, whose cost varies widely for large requests."""
+        threads = pathlib.Path(f"/proc/{self._pid}/task").iterdir()
+        return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads if (thread / "comm").read_text() == "worker\n") / 1e6
 
     def _idle_seconds(self) -> float:
         """The CPU time so far, once background work such as a snapshot has ended."""
@@ -167,8 +174,8 @@ class Node:
 
 
 def report(node: Node, size: int, rounds: int, names: Sequence[str]) -> None:
-    """Prints the lowest times of `rounds` for each case whose name contains one of `names`, or for all."""
-    print(f"{'Limit':42} {'Request bytes':>13} {'Reading ms':>11} {'Beyond ms':>10}")
+    """Prints the median times of `rounds` for each case whose name contains one of `names`, or for all."""
+    print(f"{'Limit':42} {'Request bytes':>13} {'Reading ms':>11} {'Beyond ms':>10} {'Worker ms':>10}")
     for case in cases(size):
         if names and not any(name in case.name for name in names):
             continue
@@ -176,8 +183,10 @@ def report(node: Node, size: int, rounds: int, names: Sequence[str]) -> None:
         # A write is logged before it is refused, so its baseline is a write too.
         command = "JSON.CLEAR" if case.request[0] in WRITES else "JSON.TYPE"
         request, baseline = encode(case.request), encode([command, *case.request[1:], "surplus"])
+        before = node.worker_milliseconds()
         times = [(node.refuse(baseline, "syntax"), node.refuse(request, case.error)) for _ in range(rounds)]
-        reading = min(pair[0] for pair in times)
-        beyond = min(pair[1] for pair in times) - reading
-        note = f"  over {TARGET_MILLISECONDS} ms" if beyond > TARGET_MILLISECONDS else ""
-        print(f"{case.name:42} {len(request):13,} {reading:11,.0f} {beyond:10,.0f}{note}", flush=True)
+        worker = (node.worker_milliseconds() - before) / rounds
+        reading = statistics.median(pair[0] for pair in times)
+        beyond = statistics.median(pair[1] for pair in times) - reading
+        note = f"  over {TARGET_MILLISECONDS} ms" if max(beyond, worker) > TARGET_MILLISECONDS else ""
+        print(f"{case.name:42} {len(request):13,} {reading:11,.0f} {beyond:10,.0f} {worker:10,.0f}{note}", flush=True)
