@@ -28,6 +28,16 @@ import Testing
         }
     }
 
+    @Test("only a large selection makes a forecast read the text", arguments: [false, true])
+    func deferredForecast(isLarge: Bool) throws {
+        let bytes = Array(Self.array(Self.array("0", 40_000), 2).utf8)
+        let path = Array((isLarge ? "$[*][*]" : "$[*][0]").utf8)
+        var document = JSONDocument(bytes.span, meter: WorkMeter())
+        _ = try document.select(JSONPath(parsing: path.span, level: ApplyLevel.newest))
+        let isDone = if case .done = document.forecast { true } else { false }
+        expect(isDone, equals: isLarge)
+    }
+
     @Test("skimming finds the scanner's depth, or its error") func nesting() {
         var random = RandomText(generator: SeededGenerator(seed: 1))
         for _ in 0..<500 {

@@ -52,7 +52,7 @@ extension JSONDocument {
                 return try select(segments[position...], amongRepeated: nodes)
             }
             try meter.charge(4 * WorkMeter.nodeWork)
-            if sharesWork, nodes.count > 1 || !hasForecast && segments[position].wildcardCount > 0 {
+            if sharesWork, nodes.count > 1 || segments[position].wildcardCount > 0 {
                 try precheck(segments[position...], from: nodes)
             }
             var selected: [JSONNode] = []
@@ -71,8 +71,19 @@ extension JSONDocument {
         if !first.descends {
             try meter.require(nodes.count * first.selectors.count * WorkMeter.nodeWork)
         }
-        guard !hasForecast, first.wildcardCount > 0 else { return }
-        hasForecast = true
+        guard first.wildcardCount > 0 else { return }
+        if case .unused = forecast { forecast = .deferred(segments, from: nodes) }
+        // A descent reads the whole text anyway.
+        if first.descends { try runForecast() }
+    }
+
+    /// A selection that has listed this many values has paid for a scan of the text.
+    var forecastNodeCount: Int { max(1 << 16, text.count / 256) }
+
+    @inline(never)
+    mutating func runForecast() throws(JSONError) {
+        guard case .deferred(let segments, let nodes) = forecast else { return }
+        forecast = .done
         do { try WildcardForecast.check(segments, from: nodes, in: text) } catch {
             try chargeRefusal()
             throw error
@@ -112,6 +123,7 @@ extension JSONDocument {
                 let countBefore = selected.count
                 try apply(selector, to: children, ofArray: isArray, into: &selected)
                 try meter.charge((selected.count - countBefore) * WorkMeter.nodeWork)
+                if selected.count >= forecastNodeCount { try runForecast() }
                 guard selected.count <= JSONLimits.nodeCount else { throw .tooManyNodes }
             }
         }

@@ -28,8 +28,7 @@ package struct JSONDocument: ~Escapable {
     private var lastCountedStart = -1
     /// That of the current path.
     var sharesWork = false
-    /// A ``WildcardForecast`` is not metered, so a document gets only one.
-    var hasForecast = false
+    var forecast = WildcardForecast.State.unused
     var filterCache = FilterCache()
 
     @_lifetime(copy text)
@@ -105,6 +104,7 @@ package struct JSONDocument: ~Escapable {
         while let child = next {
             guard children.count < JSONLimits.nodeCount else { throw .tooManyNodes }
             if children.count == Self.manyChildren, sharesWork { try checkChildCount(of: node) }
+            if children.count == forecastNodeCount { try runForecast() }
             try meter.charge(WorkMeter.nodeWork + child.start - child.memberStart)
             children.append(child)
             next = try sibling(after: child)

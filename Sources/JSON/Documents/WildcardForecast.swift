@@ -2,6 +2,13 @@
 ///
 /// How often wildcards select a value depends only on its depth, so the number of values at each depth is enough.
 struct WildcardForecast {
+    /// A forecast is not metered. So a document gets only one, and only once its selection has proved large.
+    enum State {
+        case unused
+        case deferred(ArraySlice<JSONPath.Segment>, from: [JSONNode])
+        case done
+    }
+
     /// The values at each depth below the starting nodes.
     private var counts = [Int](repeating: 0, count: JSONLimits.depth + 1)
 
