@@ -85,6 +85,7 @@ import Testing
             ("@t:{*$p}", #"x\.org"#, "c", ""), ("@t:{$p}", #"star\*"#, "c", ""),
             ("@c:{$p}", #"C:\dir"#, "d", "d"), ("@c:{$p}", #"C\:\\dir"#, "d", ""),
             (#"@c:{"C:\dir"}"#, "x", "d", ""), (#"@t:{*"x.org"}"#, "x", "c", ""),
+            ("@t:{*'s}", "x", "", ""),
             ("@t:{w'$p'}", "g*e?", "b", ""), ("@t:{w'$1*'}", "x", "", ""),
         ])
     func escapes(query: String, value: String, keys: String, formerKeys: String) throws {

@@ -160,7 +160,7 @@ extension QueryParser {
         _ = peek()
         let start = offset
         let isSuffix = take("*")
-        let mayBeQuoted = followsRedis || !isSuffix
+        let mayBeQuoted = !isSuffix || followsRedis && isAtClosedQuote()
         var symbols: [TagPattern.Symbol]
         if let quote = ["\"", "'"].first(where: { mayBeQuoted && take($0) }) {
             symbols = try quoted(until: quote, isPattern: false)
@@ -179,6 +179,12 @@ extension QueryParser {
             guard offset > start else { throw syntaxError("expected a tag") }
         }
         return isSuffix ? [.anyText] + symbols : symbols
+    }
+
+    /// Without a closing quote, as in `*'s`, a quote is part of the suffix.
+    private mutating func isAtClosedQuote() -> Bool {
+        guard let quote = peek(), "\"'".utf8.contains(quote) else { return false }
+        return text[(offset + 1)...].contains(quote)
     }
 
     /// Reads up to `|` or `}`. Only a star at the end is a wildcard.
