@@ -160,8 +160,9 @@ package enum Simulation {
     }
 
     /// From here on nothing goes wrong any more, and every operation must succeed.
-    private static func finish(_ world: World) {
+    static func finish(_ world: World) {
         guard world.waitForIdle() else { return }
+        world.repeatRevokedStreamSetup()
         world.settledAt = world.now
         let before = world.workload.counts
         world.workload.resetLongestAction()

@@ -319,7 +319,7 @@ extension World {
     }
 
     /// An attempt whose effect the durability mode allowed to be lost has an unknown outcome.
-    private func weakened(_ entry: HistoryEntry) -> HistoryEntry {
+    func weakened(_ entry: HistoryEntry) -> HistoryEntry {
         guard entry.isKnown,
             allowedLosses.contains(where: {
                 entry.returned >= $0.lowerBound && entry.invoked <= $0.upperBound
