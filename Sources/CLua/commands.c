@@ -180,6 +180,7 @@ static bool push_outcome(lua_State *L) {
   martlet_lua_running = NULL;
   martlet_lua_answer answer = host->call(host->context, output_of(engine), engine->run.uses_resp3 ? 3 : 2);
   martlet_lua_running = engine;
+  if (answer.work < 0) martlet_lua_stop(engine, MARTLET_LUA_OUT_OF_WORK);
   spend(engine, answer.work);
   if (answer.memory > 0) martlet_lua_charge_memory(engine, answer.memory);
   lua_settop(L, 0);

@@ -91,7 +91,8 @@ package import RESP
     private var replayed = CallTranscript()
     private var replayedCount = 0
     private var chargedByteCount = 0
-    private var isCallSuspended = false
+    /// Set if the current call ends the run: its `martlet_lua_answer.work`.
+    private var suspensionWork: Int64?
     /// Asked often during a run, with the memory that it takes; `false` interrupts it.
     package var supervisor: ((_ byteCount: Int) -> Bool)?
     /// The apply level of the shard whose script runs, which decides what commands there are.
@@ -233,7 +234,10 @@ package import RESP
     package func charge(byteCount: Int) { chargedByteCount = byteCount }
 
     /// During a call of a run with an ``Job/inlineWorkLimit``: the command was not done, and the run is suspended before it.
-    package func suspendCall() { isCallSuspended = true }
+    /// The run reports its whole work limit if `spendsLimit`, and otherwise the work before the call.
+    package func suspendCall(spendsLimit: Bool = true) {
+        suspensionWork = spendsLimit ? Int64(Self.beyondLimits) : -1
+    }
 
     /// What another engine needs to continue the run that was just suspended.
     package func takeTranscript() -> CallTranscript {
@@ -328,10 +332,8 @@ package import RESP
             engine.answer.byteLimit = engine.answer.replyStart &+ replyLimit
             engine.chargedByteCount = 0
             var work = unsafe call(request.span, &engine.answer)
-            if engine.isCallSuspended {
-                engine.isCallSuspended = false
-                return unsafe martlet_lua_answer(
-                    reply: martlet_lua_bytes(), work: Int64(LuaEngine.beyondLimits), memory: 0)
+            if let work = engine.suspensionWork.take() {
+                return unsafe martlet_lua_answer(reply: martlet_lua_bytes(), work: work, memory: 0)
             }
             if engine.answer.isTooLong {
                 if endsAtLongReply { engine.chargedByteCount = LuaEngine.beyondLimits }

@@ -66,6 +66,7 @@ typedef struct {
   // One reply of RESP; good until the host is called again. Of an error, `redis.call` makes a Lua error.
   martlet_lua_bytes reply;
   // Units of work that the command took, beside those for its request and its reply.
+  // If negative, the run ends with MARTLET_LUA_OUT_OF_WORK, but reports only the work done so far.
   int64_t work;
   // Bytes that the command has taken of the run's memory limit.
   int64_t memory;

@@ -76,13 +76,19 @@ extension CommandExecutor {
         let (lua, workBefore) = (lua, workInTurn)
         lua.level = machine.level
         (context.mayWait, context.isInScript) = (false, true)
+        var lastCallWork = 0
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
             let units = self.tryCall(bytes, in: &trial, on: machine, &context, into: &answer)
-            if units == nil { lua.suspendCall() }
+            if units == nil {
+                // A command that was too long to finish may have used up the budget.
+                lua.suspendCall(spendsLimit: context.report.isSuspended)
+                if !context.report.isSuspended { lastCallWork = context.report.work }
+            }
             return units ?? 0
         }
         workInTurn =
-            workBefore + (min(work, job.workLimit) + exchange(&lua.compileWork, with: 0))
+            workBefore + lastCallWork
+            + (min(work, job.workLimit) + exchange(&lua.compileWork, with: 0))
             * ScriptTerms.workOfUnit
         return ending == .answered && !reply.isTooLong ? trial : nil
     }
