@@ -210,10 +210,17 @@ def test_a_null_member_is_returned_as_nil(route):
 def test_info_has_the_positions_that_node_redis_4_reads(client):
     run(client, CREATE, "HSET app:1 t a,b", "HSET app:2 n x", "FT.SEARCH idx *")
     reply = client.execute_command("FT.INFO", "idx")
-    assert {position: reply[position - 1:position + 1] for position in (9, 15, 39, 41, 43, 49)} == {
-        9: ["num_docs", 1], 15: ["num_records", 2], 39: ["hash_indexing_failures", 1], 41: ["indexing", 0], 43: ["percent_indexed", "1"],
-        49: ["stopwords_list", []]}
+    assert {position: reply[position - 1:position + 1] for position in (9, 15, 39, 41, 43)} == {
+        9: ["num_docs", 1], 15: ["num_records", 2], 39: ["hash_indexing_failures", 1], 41: ["indexing", 0], 43: ["percent_indexed", "1"]}
     assert (reply[44], len(reply[45]), reply[46], len(reply[47])) == ("gc_stats", 14, "cursor_stats", 8)
+
+
+@pytest.mark.parametrize("option, expected", [("", None), ("STOPWORDS 0", []), ("STOPWORDS 1 the", ["the"])])
+def test_info_lists_stop_words_only_if_they_were_declared(client, option, expected):
+    client.execute_command("FT.CREATE", "idx", *option.split(), "SCHEMA", "t", "TAG")
+    reply = client.execute_command("FT.INFO", "idx")
+    assert dict(zip(reply[::2], reply[1::2], strict=True)).get("stopwords_list") == expected
+    assert expected is None or reply[49] == expected
 
 
 def test_text_and_vector_queries_are_refused(route):

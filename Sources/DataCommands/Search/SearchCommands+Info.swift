@@ -20,7 +20,7 @@ extension SearchCommands {
         let definition = index.definition
         context.report.add(commonWork: 1024 + 64 * definition.words.count)
         let isPositional = context.level >= ApplyLevel.searchCompatibility
-        reply.map(isPositional ? 27 : 11)
+        reply.map(isPositional ? 26 + (definition.stopWords == nil ? 0 : 1) : 11)
         reply.simple("index_name")
         reply.bulk(definition.name)
         reply.simple("index_options")
@@ -93,7 +93,8 @@ extension SearchCommands {
         reply.simple("cursor_stats")
         reply.map(cursors.count)
         write(integers: cursors.map { ($0, 0) }, to: &reply)
-        let stopWords = index.definition.stopWords ?? []
+        // Clients take an empty list for `STOPWORDS 0`.
+        guard let stopWords = index.definition.stopWords else { return }
         reply.simple("stopwords_list")
         reply.array(stopWords.count)
         for word in stopWords { reply.bulk(word) }
