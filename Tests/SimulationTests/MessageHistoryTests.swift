@@ -177,6 +177,19 @@ private func subscriber(
         expect(isRight(subscriber(Array(""), from: 450, alive: 900)))
     }
 
+    @Test("with spread keys, only events before the confirmation may be missing")
+    func earlyGap() {
+        func accepts(_ heard: String, confirmed: Int, startsPerShard: Bool = true) -> Bool {
+            var record = subscriber(Array(heard))
+            (record.confirmed, record.startsPerShard) = (time(confirmed), startsPerShard)
+            return isRight(record)
+        }
+        expect(accepts("aac", confirmed: 250))
+        expect(!accepts("aac", confirmed: 250, startsPerShard: false))
+        expect(!accepts("aac", confirmed: 150))
+        expect(!accepts("baac", confirmed: 250))
+    }
+
     @Test("an event comes after its write was sent, and in time")
     func times() {
         expect(!isRight(subscriber(Array("ab"), at: 150)))

@@ -72,7 +72,10 @@ extension World {
         let used = MemoryBound.Use(
             node: process.loops.reduce(0) { $0 + $1.core.dataByteCount },
             quota: host.core.dataByteCount(in: MemoryPlan.databaseWithQuota))
-        let isCalm = cache?.isCalm ?? (plan.isCalm && mixed?.isWorking == true)
+        // A key takes twice its memory while it moves.
+        let isCalm =
+            cache?.isCalm
+            ?? (plan.isCalm && mixed?.isWorking == true && !directory.spreadRules.isChanging)
         memoryBound?.note(used, on: node, isCalm: isCalm, at: now)
         if used.node > bound.limitByteCounts[node] * 3 / 4 { cache?.marks[.fullNode] = 1 }
         if used.quota > bound.quotaByteCount / 2 { cache?.marks[.fullQuota] = 1 }

@@ -28,7 +28,9 @@ struct EventHistory {
                 let heard = subscriber.deliveries.filter { $0.subject == key }
                 let isRight =
                     subscriber.isPartial
-                    ? isSelection(heard, of: all, subscriber) : isRun(heard, of: all, subscriber)
+                    ? isSelection(heard, of: all, subscriber)
+                    : isRun(heard, of: all, subscriber)
+                        || isRunAfterEarlyEvents(heard, of: all, subscriber)
                 if !isRight { return text(heard, of: all, key, subscriber) }
             }
         }
@@ -45,6 +47,20 @@ struct EventHistory {
             return end > lastDue && end <= all.count
                 && zip(heard, all[start...]).allSatisfy { fits($0, $1, subscriber) }
         } || heard.isEmpty && lastDue < firstOwed
+    }
+
+    /// See ``SubscriberRecord/startsPerShard``. The early events must still be in order.
+    private func isRunAfterEarlyEvents(
+        _ heard: [SubscriberRecord.Delivery], of all: [Event], _ subscriber: SubscriberRecord
+    ) -> Bool {
+        guard subscriber.startsPerShard, let first = heard.first,
+            let place = all.prefix(while: { $0.sent <= subscriber.confirmed }).firstIndex(where: {
+                fits(first, $0, subscriber)
+            })
+        else { return false }
+        let (later, rest) = (Array(heard[1...]), Array(all[(place + 1)...]))
+        return isRun(later, of: rest, subscriber)
+            || isRunAfterEarlyEvents(later, of: rest, subscriber)
     }
 
     /// Whether `heard` is `all` with some left out.

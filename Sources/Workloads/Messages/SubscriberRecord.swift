@@ -16,6 +16,8 @@ struct SubscriberRecord: Sendable {
     var isAboutEvents = false
     /// Whether it hears only of the shards that its node leads.
     var isPartial = false
+    /// Whether keys change shards. It takes effect on each shard separately, so events before its confirmation may have gaps.
+    var startsPerShard = false
     var asked: UInt64
     var confirmed: UInt64
     /// When the last `PING` that was answered had been sent. The connection was open then, and all that the node had

@@ -231,7 +231,9 @@ struct MixedHistory {
     /// Of any key, `new` must follow each removal and nothing else.
     private static func lifetimeFault(_ subscriber: SubscriberRecord) -> String? {
         var lastEvents = SortedMap<String, String>()
-        for event in subscriber.deliveries {
+        // Events from before the confirmation arrive right behind it.
+        let start = subscriber.startsPerShard ? subscriber.confirmed + .milliseconds(500) : 0
+        for event in subscriber.deliveries where event.time >= start {
             if let last = lastEvents[event.subject],
                 ["del", "expired", "evicted"].contains(last) != (event.text == "new")
             {

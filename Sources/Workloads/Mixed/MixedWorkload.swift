@@ -261,7 +261,8 @@ package final class MixedWorkload: FamilyWorkload {
                 SubscriberRecord(
                     name: name(of: client), node: connection.node,
                     prefixes: [MixedDrawer.keyPrefix],
-                    isAboutEvents: true, asked: sent, confirmed: now, aliveAt: sent))
+                    isAboutEvents: true, startsPerShard: features.contains(.spreadRules),
+                    asked: sent, confirmed: now, aliveAt: sent))
         case (.ping, _):
             connection.aliveAt = sent
             if let record = connection.subscription { history.subscribers[record].aliveAt = sent }
