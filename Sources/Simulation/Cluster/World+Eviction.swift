@@ -72,10 +72,11 @@ extension World {
         let used = MemoryBound.Use(
             node: process.loops.reduce(0) { $0 + $1.core.dataByteCount },
             quota: host.core.dataByteCount(in: MemoryPlan.databaseWithQuota))
-        // A key takes twice its memory while it moves.
+        // A key takes twice its memory while it moves. The rules are parsed only for an excess.
         let isCalm =
             cache?.isCalm
-            ?? (plan.isCalm && mixed?.isWorking == true && !directory.spreadRules.isChanging)
+            ?? (plan.isCalm && mixed?.isWorking == true && used.node > bound.limitByteCounts[node]
+                && !directory.spreadRules.isChanging)
         memoryBound?.note(used, on: node, isCalm: isCalm, at: now)
         if used.node > bound.limitByteCounts[node] * 3 / 4 { cache?.marks[.fullNode] = 1 }
         if used.quota > bound.quotaByteCount / 2 { cache?.marks[.fullQuota] = 1 }
