@@ -352,17 +352,27 @@ final class ClusterCaller: ShardSource {
         return totals
     }
 
+    /// A parameter's effective value; `nil` if the cluster doesn't have it, or the user may not read it.
+    func parameter(_ name: String) throws(BackupFailure) -> String? {
+        try ask(words("CONFIG GET \(name)"), slot: SlotID(0)).elements?.last?.text
+    }
+
     /// How many keys each process that leads a shard has evicted, by its `run_id`.
     func evictedKeyCounts() throws(BackupFailure) -> [Substring: Int] {
+        try infoNumbers("evicted_keys", in: "stats")
+    }
+
+    /// An `INFO` field of each process that leads a shard, by its `run_id`.
+    func infoNumbers(_ name: String, in section: String) throws(BackupFailure) -> [Substring: Int] {
         var counts: [Substring: Int] = [:]
         try forEachShard { slot throws(BackupFailure) in
             let shard = try shardFacts(of: slot)
-            let lines = try ask(words("INFO server stats"), slot: slot).text?.split(
+            let lines = try ask(words("INFO server \(section)"), slot: slot).text?.split(
                 separator: "\r\n")
             func field(_ name: String) -> Substring? {
                 lines?.first { $0.hasPrefix(name) }?.dropFirst(name.count)
             }
-            counts[field("run_id:") ?? ""] = field("evicted_keys:").flatMap { Int($0) }
+            counts[field("run_id:") ?? ""] = field("\(name):").flatMap { Int($0) }
             return shard
         }
         return counts

@@ -13,6 +13,12 @@ package enum DatabaseZero {
         return [.sharded, .whole(0)].first { $0.kindName == parameters[place + 1] }
     }
 
+    /// The quota of database 0 in a value of `maxmemory-databases`, if its policy evicts.
+    static func evictingQuota(in rules: String) -> Int? {
+        guard let rule = (try? EvictionRules(except: rules))?[.whole(0)] else { return nil }
+        return rule.policy != .none && rule.quota > 0 ? rule.quota : nil
+    }
+
     /// Fails if whole database 0 and the sharded keyspace of a backup share a key name. Needs 8 bytes per key of the smaller one.
     static func checkMerge(
         of backup: BackupSummary, in input: BackupInput, _ selection: KeySelection

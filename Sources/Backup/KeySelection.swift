@@ -10,6 +10,8 @@ package struct KeySelection: Sendable {
     private var streams: [DatabaseID: Set<ShardedStreamOrigin>] = [:]
     /// The prefixes that the selected search indexes of database 0 cover.
     private(set) var indexedPrefixes: [(index: [UInt8], prefix: [UInt8])] = []
+    /// Whether the patterns omit a stream of a selected database.
+    private(set) var omitsStreams = false
 
     /// An empty list selects all.
     package init(databases: [DatabaseID], patterns: [String]) throws(BackupFailure) {
@@ -34,7 +36,15 @@ package struct KeySelection: Sendable {
                 databases.append(.sharded)
             }
         } visit: { piece, database throws(BackupFailure) in
-            guard piece.isFirst, matches(piece.key, in: database) else { return }
+            guard piece.isFirst else { return }
+            guard matches(piece.key, in: database) else {
+                if piece.type == .stream, Self.stream(of: piece) == nil,
+                    databases.isEmpty || databases.contains(database)
+                {
+                    omitsStreams = true
+                }
+                return
+            }
             if piece.type == .index, database == .whole(0) {
                 let key = DecodedKey(name: piece.key)
                 try key.append(piece.records)

@@ -35,20 +35,22 @@ final class KeyWriter {
         partByteCount = max(256, min(Self.partByteLimit, writeByteLimit / 2))
     }
 
-    /// `source` is the piece's database in the snapshot, if that is another one.
+    /// `source` is the piece's database in the snapshot, if that is another one. `dropsTokens` omits locks and cache leases.
     func write(
-        _ piece: SnapshotPieces.Piece, from source: DatabaseID? = nil, to database: DatabaseID
+        _ piece: SnapshotPieces.Piece, from source: DatabaseID? = nil, to database: DatabaseID,
+        dropsTokens: Bool = false
     ) throws(BackupFailure) {
+        guard let records = dropsTokens ? piece.recordsWithoutTokens : piece.records else { return }
         if piece.isFirst, piece.isLast {
-            return try write(piece.records.span, of: piece.key.span, to: database)
+            return try write(records.span, of: piece.key.span, to: database)
         }
         let source = source ?? database
         var value = piece.isFirst ? PartlySent() : large[source, default: PartlySent()]
         // Each part has whole records.
-        if !value.unsent.isEmpty, value.unsent.count + piece.records.count > partByteCount {
+        if !value.unsent.isEmpty, value.unsent.count + records.count > partByteCount {
             try send(&value, piece.key, isLast: false, to: database)
         }
-        value.unsent += piece.records
+        value.unsent += records
         guard piece.isLast else { return large[source] = value }
         large[source] = nil
         try send(&value, piece.key, isLast: true, to: database)

@@ -48,6 +48,7 @@ package enum Restorer {
         package var evictedKeyCount: Int
         package var writtenKeyCount: Int
         package var skipped: SkippedKeys
+        package var skippedLockCount: Int
 
         /// The backup's `min-replicas-to-write`, which a smaller cluster may never meet.
         package var minReplicaCount: Int {
@@ -66,12 +67,14 @@ package enum Restorer {
     ///   - access: The cluster.
     ///   - options: What to restore, and how.
     ///   - willBegin: Is told what the backup holds before anything is written. Keys that are too large are left out.
+    ///   - warn: Receives what the operator must know even if the restore fails.
     ///   - report: Called now and then.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``. Some of the keys may be restored then.
     package static func run(
         _ input: BackupInput, to access: ClusterAccess, options: Options,
-        willBegin: (BackupSummary) -> Void, report: @escaping (BackupProgress) -> Void
+        willBegin: (BackupSummary) -> Void, warn: (String) -> Void,
+        report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
         var selection = options.selection
         var checked = try selection.survey(input)
@@ -119,6 +122,13 @@ package enum Restorer {
             try caller.checkDocuments(else: "nothing was restored: the backup")
         }
         willBegin(checked)
+        // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
+        let dropsTokens = caller.keepsExisting || hadKeys || facts.id == checked.header.clusterID
+        if hadKeys, options.existing == .replace, selection.omitsStreams {
+            warn(
+                "capture streams that --match omits get no event and no capture-gap for the restored keys: rebuild what their consumers derive"
+            )
+        }
         if options.isKeysOnly {
             checked.header.parameters = []
         } else {
@@ -143,16 +153,34 @@ package enum Restorer {
         refused += try setParameters(checked.header.parameters, caller) {
             !isLate($0) && $0 != ParameterTable.staleUsers.name
         }
-        try suspendEviction(by: checked.header.parameters, caller)
+        let suspension = try EvictionSuspension(
+            for: checked.header.parameters,
+            dividesQuota: caller.spreadRules.isActive && caller.spreadRules.goal != prefixes, caller
+        )
+        if let command = suspension.undoCommand {
+            warn("eviction is suspended during the restore. If you interrupt it, run \(command)")
+        }
+        var isSuspended = true
+        defer {
+            if isSuspended, let command = suspension.undoCommand, !suspension.undo() {
+                warn("eviction may still be suspended: run \(command)")
+            }
+        }
+        try suspension.begin()
         let before = try caller.evictedKeyCounts()
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
         // One amount for all shards, so that a sharded stream's partitions still expire together.
         let ttlExtension =
             options.extendsTTLs
             ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
-        let consequence =
+        var consequence =
             caller.keepsExisting
             ? "Fix the cause, and run the same command again." : KeyWriter.consequence
+        if suspension.enforcesQuota {
+            consequence +=
+                " This cluster's spread rules divide the backup's quota of database 0. If the keys exceed it, "
+                + "remove the rules with martlet spread --remove, or restore keys without parameters by --match '*'."
+        }
         var reportedByteCount = 0
         func target(of database: DatabaseID) -> DatabaseID {
             options.isSharded && database == .whole(0) ? .sharded : database
@@ -161,7 +189,8 @@ package enum Restorer {
             guard !options.isKeysOnly || selection.contains(piece, in: database),
                 !checked.tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
             else { return }
-            try writer.write(piece, from: database, to: target(of: database))
+            try writer.write(
+                piece, from: database, to: target(of: database), dropsTokens: dropsTokens)
             guard writer.progress.byteCount - reportedByteCount >= reportByteCount else { return }
             reportedByteCount = writer.progress.byteCount
             report(writer.progress)
@@ -174,9 +203,7 @@ package enum Restorer {
             {
                 _ = try BackupContents.read(input, extending: ttlExtension) {
                     piece, database throws(BackupFailure) in
-                    guard pass.takes(piece), !caller.keepsExisting || piece.type != .lock else {
-                        return
-                    }
+                    guard pass.takes(piece) else { return }
                     guard pass == .streamNames else { return try write(piece, of: database) }
                     guard selection.contains(piece, in: database) else { return }
                     if try writer.claim(stream: piece, in: target(of: database)) {
@@ -204,6 +231,7 @@ package enum Restorer {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
         refused += try setParameters(checked.header.parameters, caller, where: isLate)
+        isSuspended = false
         let users = try UserRestorer.run(
             checked.header.parameters, caller, as: access.server.user,
             options.replacesUsers ? .all : hadKeys ? .none : .missing)
@@ -213,7 +241,7 @@ package enum Restorer {
             evictedKeyCount: evicted,
             writtenKeyCount: writer.progress.keyCount - caller.skipped.existingCount
                 - caller.skipped.expiredCount,
-            skipped: caller.skipped)
+            skipped: caller.skipped, skippedLockCount: dropsTokens ? checked.lockCount : 0)
     }
 
     /// The keys that one reading of the backup writes.
@@ -344,21 +372,5 @@ package enum Restorer {
         }
         if accepted.isEmpty { refused += try setParameters([name, ""], caller) { _ in true } }
         return refused
-    }
-
-    /// Has nothing evicted by the cluster's own rules where those of the backup will take their place.
-    private static func suspendEviction(by parameters: [String], _ caller: ClusterCaller)
-        throws(BackupFailure)
-    {
-        var suspended: [String] = []
-        for position in stride(from: 0, to: parameters.count - 1, by: 2) {
-            let (name, value) = (parameters[position], parameters[position + 1])
-            if name == "maxmemory-policy" { suspended += [name, "noeviction"] }
-            guard name == "maxmemory-databases" else { continue }
-            let rules = value.split(separator: " ").map { $0.prefix { $0 != ":" } + ":noeviction" }
-            suspended += [name, rules.joined(separator: " ")]
-        }
-        // A cluster that refuses them evicts nothing, and refuses the backup's own too.
-        _ = try setParameters(suspended, caller) { _ in true }
     }
 }

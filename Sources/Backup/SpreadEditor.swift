@@ -66,6 +66,7 @@ package struct SpreadEditor {
             SpreadRules(), to: try goal(of: wish).filter { !rules.goal.contains($0) })
         let former = rules.goal
         if let conflict = try conflict(with: added) { throw conflict }
+        try checkQuota(for: try goal(of: wish))
         let started = try start(wish)
         try wait { () throws(BackupFailure) in try status().rules.version >= started.version }
         // From now on the home shard refuses such an index, but one may have been created since the first check.
@@ -73,6 +74,29 @@ package struct SpreadEditor {
         _ = try start(
             .change(adding: former, removing: started.goal.filter { !former.contains($0) }))
         throw conflict
+    }
+
+    /// Refuses a move that could overfill a shard's part of an evicting quota. The cluster itself guards the first rule, and
+    /// removing the last one gives the home shard the whole quota.
+    private func checkQuota(for goal: [String]) throws(BackupFailure) {
+        guard rules.isActive, !rules.isChanging, !goal.isEmpty, goal != rules.goal,
+            let quota = try caller.parameter("maxmemory-databases").flatMap(
+                DatabaseZero.evictingQuota)
+        else { return }
+        var (fewestSlots, keyCount) = (SlotID.count, 0)
+        try caller.forEachShard { slot throws(BackupFailure) in
+            let shard = try caller.shardFacts(of: slot)
+            fewestSlots = min(fewestSlots, shard.slots.reduce(0) { $0 + $1.count })
+            keyCount += shard.keyCount
+            return shard
+        }
+        // A hash tag can send all keys to one shard. Eviction begins up to a sixteenth below the limit.
+        let room = quota / 2 * fewestSlots / SlotID.count / 16 * 15
+        let sizes = try caller.infoNumbers("used_memory_dataset", in: "memory").values
+        guard keyCount > 0, sizes.isEmpty || sizes.reduce(0, +) > room else { return }
+        throw .refused(
+            "database 0 has an evicting quota in maxmemory-databases, and moved keys could exceed their new shard's part of it. "
+                + "Remove the quota, change the rules, and then set a suitable quota")
     }
 
     private func conflict(with added: SpreadRules) throws(BackupFailure) -> BackupFailure? {
@@ -179,7 +203,12 @@ package struct SpreadEditor {
     }
 
     private func status(of slot: SlotID = SpreadRules.homeSlot) throws(BackupFailure) -> Status {
-        let reply = try caller.ask(words("SPREAD.CHECK \(slot)"), slot: slot)
+        let reply: Reply
+        do { reply = try caller.ask(words("SPREAD.CHECK \(slot)"), slot: slot) } catch {
+            throw .unavailable(
+                "no leader answers for slot \(slot), so its shard may have lost its quorum. Check martlet cluster status (last attempt: \(error))"
+            )
+        }
         guard let parts = reply.elements, parts.count >= 4,
             let own = parts[0].text.flatMap(SpreadRules.init(text:)),
             let last = parts[1].number.flatMap(UInt16.init(exactly:)), let count = parts[2].number,

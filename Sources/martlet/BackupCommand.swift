@@ -241,7 +241,7 @@ struct RestoreCommand: ParsableCommand {
         let access = try options.access()
         let outcome = try Restorer.run(
             BackupInput(file, spoolingIn: spoolDirectory), to: access, options: choices,
-            willBegin: warn,
+            willBegin: warn, warn: { Console.error("martlet: \($0)") },
             report: options.reporter { progress in
                 "restored \(counted(progress.keyCount, "key")), \(sizeText(progress.byteCount))"
             })
@@ -257,6 +257,11 @@ struct RestoreCommand: ParsableCommand {
         }
         tell(of: outcome.users)
         if keepExisting { tellOfSkippedKeys(outcome) }
+        if outcome.skippedLockCount > 0 {
+            Console.print(
+                "skipped \(counted(outcome.skippedLockCount, "lock")): old fencing tokens must stay invalid"
+            )
+        }
         if choices.isKeysOnly {
             Console.print("parameters, users, scripts and functions were left unchanged")
         }
@@ -317,11 +322,6 @@ struct RestoreCommand: ParsableCommand {
             Console.print(
                 "skipped \(counted(outcome.skipped.expiredCount, "expired key"))"
                     + (extendTtls ? "" : ": see --extend-ttls"))
-        }
-        if outcome.summary.lockCount > 0 {
-            Console.print(
-                "skipped \(counted(outcome.summary.lockCount, "lock")): old fencing tokens must stay invalid"
-            )
         }
         if outcome.evictedKeyCount > 0 {
             Console.error(

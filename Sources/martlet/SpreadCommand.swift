@@ -2,6 +2,7 @@ import Admin
 import ArgumentParser
 import Backup
 import CommandLineSupport
+import Dispatch
 
 /// `martlet spread`: lists and changes the spread rules of database 0.
 struct SpreadCommand: ParsableCommand {
@@ -39,10 +40,18 @@ struct SpreadCommand: ParsableCommand {
         }
         let wish: SpreadEditor.Wish =
             cancel ? .cancel : isChange ? .change(adding: add, removing: remove) : .list
+        let notice = DispatchWorkItem { @Sendable in
+            Console.error(
+                "martlet: still waiting for the cluster; martlet cluster status shows whether it has a quorum"
+            )
+        }
+        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(8), execute: notice)
+        defer { notice.cancel() }
         var tally = MoveTally()
         let show = options.reporter { (status: SpreadEditor.Status) in Self.progress(status, tally)
         }
         let report = { (status: SpreadEditor.Status) in
+            notice.cancel()
             tally.add(status.movedCount, isUndoing: status.isCancelled)
             show(status)
         }
