@@ -8,6 +8,7 @@ import NodeProtocol
 import Primitives
 import Runtime
 import Settings
+import Telemetry
 import Topology
 
 /// The files that Redis has left in a node's directory. A new node imports them or refuses to start, and an existing node refuses
@@ -113,7 +114,7 @@ struct RedisData {
                 throw CommandFailure(.folder, "another process is using \(settings.dataDirectory)")
             }
             try FileSystem.replace(markerPath, with: Self.marker(for: path))
-            let outcome = try run(importer, log: log)
+            let (outcome, reports) = try run(importer, log: log)
             if let refusal = outcome.refusedLibraries.first {
                 throw CommandFailure(.badData, "the library \(refusal)")
             }
@@ -127,10 +128,14 @@ struct RedisData {
             try FileSystem.remove(markerPath)
             let result = "imported and verified \(outcome.equalCount) keys from \(path)"
             let omissions = outcome.summary.omissions(of: path)
-            guard omissions.isEmpty else {
-                for text in omissions { log(.warning, text) }
+            let warnings = omissions + EvictionForecast.warnings(for: reports, under: settings)
+            guard warnings.isEmpty else {
+                for text in warnings { log(.warning, text) }
+                let reason =
+                    omissions.isEmpty
+                    ? "they may not all fit in memory" : "it holds more than was imported"
                 // It stays foreign, so that a save sets it aside instead of replacing it.
-                return log(.warning, "\(result). Keep the file: it holds more than was imported")
+                return log(.warning, "\(result). Keep the file: \(reason)")
             }
             origin?.recordAsOwn(path)
             log(.info, "\(result), which is no longer needed")
@@ -157,7 +162,7 @@ struct RedisData {
     }
 
     private func run(_ importer: Importer, log: @escaping CredentialWatch.Log) throws
-        -> Importer.Outcome
+        -> (Importer.Outcome, [LoopReport])
     {
         // The defaults evict nothing, and sync every write.
         var staging = NodeSettings.standard
@@ -180,14 +185,20 @@ struct RedisData {
         let access = ClusterAccess(
             addresses: [runtime.listeners.cluster],
             server: ServerAccess(password: staging.password), byteCountPerSecond: nil)
-        try Self.awaitReadiness(of: runtime)
-        return try importer.run(
+        let tasks = try TaskThread()
+        try Self.awaitReadiness(of: runtime, on: tasks)
+        let outcome = try importer.run(
             to: access, replacesKeys: true, temporaryDirectory: settings.dataDirectory
         ) { _ in }
+        let reports = try waitFor {
+            try await RuntimeStatusSource.answer(on: tasks) {
+                (reply: @escaping @Sendable ([LoopReport]) -> Void) in runtime.metrics(reply)
+            }
+        }
+        return (outcome, reports)
     }
 
-    private static func awaitReadiness(of runtime: NodeRuntime) throws {
-        let tasks = try TaskThread()
+    private static func awaitReadiness(of runtime: NodeRuntime, on tasks: TaskThread) throws {
         let deadline = ContinuousClock.now + .seconds(600)
         while true {
             let missing = try? waitFor {
