@@ -15,6 +15,9 @@ package struct Importer {
 
     package struct Outcome: Sendable {
         package var summary: ImportSummary
+        package var clusterID = ""
+        /// Includes keys that the cluster had before. 0 if the user may not run `INFO`.
+        package var evictedKeyCount = 0
         /// Why the cluster has not taken libraries of functions.
         package var refusedLibraries: [String] = []
         /// Keys that the cluster has as the file has them.
@@ -81,7 +84,8 @@ package struct Importer {
             try caller.checkDocuments(else: "nothing was imported: the file")
         }
         willBegin(summary)
-        var outcome = Outcome(summary: summary)
+        var outcome = Outcome(summary: summary, clusterID: facts.id)
+        let evictedBefore = try? caller.evictedKeyCounts()
         for library in summary.libraries {
             if let error = try caller.load(library, replaces: replacesKeys) {
                 outcome.refusedLibraries.append(error)
@@ -112,6 +116,9 @@ package struct Importer {
         }
         (outcome.equalCount, outcome.expiredCount) = (verdict.equalCount, verdict.expiredCount)
         outcome.spillFailure = verifier.spillFailure
+        for (node, count) in (try? caller.evictedKeyCounts()) ?? [:] {
+            outcome.evictedKeyCount += max(0, count - (evictedBefore?[node] ?? count))
+        }
         guard verdict.differingCount > 0 else { return outcome }
         // Only the file has the names.
         try file.readAgain(summary, zero: zero, now: now) { key, percent in

@@ -117,8 +117,10 @@ struct ImportCommand: ParsableCommand {
         let outcome = try importer.run(
             to: access, replacesKeys: replace, temporaryDirectory: spoolDirectory
         ) { show($0, of: file) }
-        // Also after skipped keys, which have been reported.
-        KnownRedisFiles.add(imported: file)
+        // Also after skipped keys, which have been reported, and which no later import could add.
+        if outcome.differing.count == 0 {
+            KnownRedisFiles.add(imported: file, into: outcome.clusterID)
+        }
         try show(outcome)
     }
 
@@ -166,6 +168,11 @@ struct ImportCommand: ParsableCommand {
                 + (outcome.expiredCount > 0
                     ? " \(outcome.expiredCount) more expired meanwhile, or fields of them."
                     : ""))
+        if outcome.evictedKeyCount > 0 {
+            Console.error(
+                "martlet: warning: the cluster evicted \(counted(outcome.evictedKeyCount, "key")) during the import, by its maxmemory-policy"
+            )
+        }
         if outcome.differing.count > 0 {
             warn(of: outcome.differing, "written, but")
             Console.error(

@@ -1,5 +1,7 @@
 import EventLoop
 import Glibc
+import Primitives
+import Topology
 
 /// The file `redis-files` of a data directory: the fingerprints of Redis's files that the node has imported or started beside.
 ///
@@ -16,10 +18,15 @@ struct KnownRedisFiles {
         fingerprints = Self.lines(of: dataDirectory + "/" + Self.name)
     }
 
-    /// Lets a node start beside a file that `martlet import` has read from its data directory. Does nothing elsewhere.
-    static func add(imported path: String) {
+    /// Lets a node start beside a file that `martlet import` has read from its data directory into its own cluster. Does nothing otherwise.
+    static func add(imported path: String, into clusterID: String) {
         guard let imported = RedisFile(rdb: path) else { return }
         let directory = path.lastIndex(of: "/").map { path[...$0] } ?? ""
+        guard let bytes = try? FileSystem.read(String(directory) + "identity"),
+            let identity = try? NodeIdentity(decoding: bytes, clusterName: nil),
+            case .member(let membership) = identity.phase,
+            membership.clusterID.description == clusterID
+        else { return }
         // In place, so that the record keeps its owner. After a failure, the next start asks for the file to be renamed.
         do throws(SystemError) {
             let record = try File(String(directory) + name, O_WRONLY | O_NONBLOCK | O_NOFOLLOW)
