@@ -13,6 +13,7 @@ final class Client {
     var isHalfClosed = false
     /// When the client was told that nothing more will come.
     var finishedAt: Instant?
+    var gate: PasswordGate?
 
     init(connection: TCPConnection, id: ConnectionID, place: ConnectionPlaces.Place) {
         self.connection = connection
@@ -44,7 +45,7 @@ extension LoopShell {
         let id = core.clientConnected(kind, remote: remote, now: now)
         connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
         if socketPath == nil { connection.offerTLS { [unowned self] in tlsOffer } }
-        register(connection, as: id, from: remote, place)
+        register(connection, as: id, from: remote, on: kind, place)
     }
 
     func migrateClients(now: Moment) {
@@ -64,16 +65,17 @@ extension LoopShell {
         now: Moment
     ) {
         // Without a loop to answer them, its unread requests must not be executed.
-        guard !hasDisconnected, case .client(_, let remote) = state.origin,
+        guard !hasDisconnected, case .client(let kind, let remote) = state.origin,
             let connection = try? detached.attach(to: loop)
         else { return }
         let id = core.clientMigrated(state, now: now)
-        register(connection, as: id, from: remote, place)
+        register(connection, as: id, from: remote, on: kind, place)
         if isDisconnecting { core.stopReading(from: id, now: now) }
     }
 
     private func register(
         _ connection: TCPConnection, as id: ConnectionID, from remote: Address,
+        on kind: ListenerKind,
         _ place: ConnectionPlaces.Place
     ) {
         if core.keepAliveSeconds != TCPConnection.defaultKeepAliveSeconds {
@@ -83,7 +85,18 @@ extension LoopShell {
         let client = Client(connection: connection, id: id, place: place)
         while clients.count <= Int(id.index) { clients.append(nil) }
         clients[Int(id.index)] = client
-        connection.onReceive = { [unowned self] _, bytes in received(bytes, from: id) }
+        client.gate = PasswordGate(kind, context.configuration)
+        if client.gate == nil {
+            connection.onReceive = { [unowned self] _, bytes in received(bytes, from: id) }
+        } else {
+            connection.onReceive = { [unowned self] _, bytes in
+                if admitsInput(from: id) { return received(bytes, from: id) }
+                if let client = self.client(id), let refusal = client.gate?.refusal {
+                    _ = client.connection.send(refusal.span)
+                }
+                closeWhenFlushed(id)
+            }
+        }
         connection.onWritable = { [unowned self] _ in
             needsEndOfTurn = true
             flush(id)
@@ -96,7 +109,7 @@ extension LoopShell {
             socketEnded(id)
         }
         connection.onUnreadInput = { [unowned self] bytes in
-            guard self.client(id) != nil, !isDisconnecting else { return }
+            guard admitsInput(from: id), !isDisconnecting else { return }
             // First, so that no blocking request among these starts.
             core.clientHalfClosed(id, now: eventTime())
             core.clientReceived(id, bytes, now: eventTime())
@@ -107,6 +120,11 @@ extension LoopShell {
             core.clientHalfClosed(id, now: eventTime())
         }
         resume(id)
+    }
+
+    private func admitsInput(from id: ConnectionID) -> Bool {
+        guard let client = client(id) else { return false }
+        return client.gate?.admitsInput(users: core.knownUsers) ?? true
     }
 
     /// A method, because a closure would retain the shell for each access.

@@ -16,6 +16,8 @@ package struct NodeConfiguration: Sendable {
 
     /// Whether the node listens on the cluster port and the event loops' ports.
     package var opensClusterPort = true
+    /// Whether those ports refuse all clients while any user needs no password.
+    package var clusterPortNeedsPasswords = false
     /// Until ``NodeRuntime/use(_:)``.
     package var credentials = NodeCredentials()
     /// Has `tls-…` parameters take the place of settings, by ``NodeRuntime/use(_:)``, then says why not, or `nil`. Must not block.

@@ -167,6 +167,7 @@ private struct NodeServer {
         do {
             var configuration = NodeConfiguration(settings, log: log)
             configuration.opensClusterPort = !access.closesClusterPort
+            configuration.clusterPortNeedsPasswords = access.guardsClusterPort
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared

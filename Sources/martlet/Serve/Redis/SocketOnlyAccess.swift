@@ -6,6 +6,8 @@ import Primitives
 struct SocketOnlyAccess: Sendable {
     /// Whether no client can connect to the cluster port.
     let closesClusterPort: Bool
+    /// Whether the cluster port may serve clients only while every user needs a password.
+    let guardsClusterPort: Bool
     /// Whether the admin port, which has no authentication, serves only the paths of the metrics port.
     let restrictsAdminPort: Bool
     /// What is withheld, and what other local users can still reach.
@@ -20,7 +22,8 @@ struct SocketOnlyAccess: Sendable {
             !redis.hasUserWithoutPassword
             && (settings.password != nil
                 || redis.settings.defaultUser == .protected && !settings.unlocksDefaultUser)
-        closesClusterPort = isSocketOnly && !needsPassword && !givenKeys.contains("listen.cluster")
+        guardsClusterPort = isSocketOnly && !givenKeys.contains("listen.cluster")
+        closesClusterPort = guardsClusterPort && !needsPassword
         // `martlet cluster` manages the members of a cluster through this port.
         restrictsAdminPort =
             isSocketOnly && settings.secret == nil && !givenKeys.contains("listen.admin")
@@ -43,6 +46,11 @@ struct SocketOnlyAccess: Sendable {
         } else {
             warnings.append(
                 "port 0: the admin port stays open, and shows key names to every local user")
+        }
+        if settings.adminListen.port == 0, settings.metricsListen == nil {
+            notes.append(
+                "port 0: the admin port changes at each start. For 'martlet health', set --listen.metrics \(NodeSettings.standard.adminListen)"
+            )
         }
     }
 }
