@@ -301,6 +301,49 @@ def test_an_export_or_an_imported_file_in_the_directory_is_no_conflict(port):
         assert connect(port).get("balance") == "250"
 
 
+def test_an_import_into_another_cluster_leaves_the_conflict(port):
+    line = f"redis-server --port {port} {own_listeners(port)} --dir"
+    with running(f"{line} data"):
+        assert connect(port).set("balance", 100)
+    run_redis(250)
+    with running(f"{line} scratch"):
+        assert run(f"import data/dump.rdb --connect 127.0.0.1:{port + 1}")[0] == 0
+    status, text = run(f"{line} data --check")
+    assert status == 65 and "this Redis data is new or has changed" in text, text
+
+
+def save_cache():
+    """Has Redis save 3,000 keys of 1 kB each as dump.rdb, and returns the file's contents."""
+    with harness.redis_server("--dir", str(Path.cwd())) as (source, _):
+        assert connect(source).mset({f"key{number}": "x" * 1000 for number in range(3000)}) and connect(source).save()
+    return Path("dump.rdb").read_bytes()
+
+
+@pytest.mark.parametrize("flags, evicts", [
+    ("--maxmemory 2mb --maxmemory-policy allkeys-lru", True),
+    ("--maxmemory-databases 0:allkeys-lru:2mb", True),
+    ("--maxmemory 8mb --maxmemory-policy allkeys-lru", False),
+    ("--maxmemory 2mb", False),
+], ids=["limit", "quota", "fits", "noeviction"])
+def test_a_takeover_warns_of_eviction_and_keeps_the_file(port, flags, evicts):
+    original, kept = save_cache(), Path("dump.rdb.not-loaded")
+    with running(f"redis-server --port {port} {flags}"):
+        wait_until(lambda: (connect(port).dbsize() < 3000) == evicts, 30, "the expected number of keys")
+        log = Path("redis-server.log").read_text()
+        assert ("keys may be evicted" in log, "no longer needed" in log) == (evicts, not evicts), log
+        assert connect(port).save()
+    assert kept.read_bytes() == original if evicts else not kept.exists()
+
+
+def test_an_import_that_evicts_says_so_and_leaves_the_conflict(port):
+    line = f"redis-server --port {port} --dir . {own_listeners(port)} --maxmemory 1mb --maxmemory-policy allkeys-lru"
+    with running(line):
+        save_cache()
+        status, text = run(f"import dump.rdb --connect 127.0.0.1:{port + 1}")
+    assert run(f"{line} --check")[0] == 65
+    assert status == 65 and "the cluster evicted" in text, text
+
+
 def test_a_takeover_reports_search_indexes_and_keeps_their_file(port):
     file = Path("dump.rdb")
     file.write_bytes(original := rdb_with_module("ft_index0"))
@@ -380,6 +423,40 @@ def test_a_socket_only_node_keeps_a_protected_or_requested_cluster_port(port, fl
         log = Path("redis-server.log").read_text()
         with first_client(int(re.search(r"cluster 127.0.0.1:(\d+)", log)[1])) as client:
             assert client.run("PING").startswith(reply) and note in log, log
+
+
+@pytest.mark.parametrize("user, change", [
+    ("default", ("CONFIG", "SET", "requirepass", "")),
+    ("app", ("ACL", "SETUSER", "app", "on", "nopass", "~*", "+@all")),
+], ids=["requirepass", "acl"])
+def test_a_socket_only_node_refuses_tcp_while_a_user_has_no_password(user, change):
+    def tcp():
+        return first_client(int(re.search(r"cluster 127.0.0.1:(\d+)", Path("redis-server.log").read_text())[1]))
+
+    line = "redis-server --port 0 --unixsocket node.sock --requirepass s3cret"
+    with running(line), tcp() as early:
+        assert early.run("PING").startswith(b"-NOAUTH")
+        owner = connect(unix_socket_path="node.sock", password="s3cret")
+        owner.execute_command(*change)
+        with tcp() as late:
+            assert late.run("AUTH", user, "any").startswith(b"-DENIED")
+        with pytest.raises(harness.Closed):
+            early.run("AUTH", user, "any")
+        owner.execute_command("ACL", "SETUSER", user, ">s3cret")
+        with tcp() as client:
+            assert client.run("AUTH", user, "s3cret") == b"+OK\r\n"
+        owner.execute_command(*change)
+    # A restart restores requirepass, but keeps a user that was added at runtime.
+    with running(line), tcp() as client:
+        assert client.run("AUTH", user, "any").startswith(b"-DENIED" if user == "app" else b"-WRONGPASS")
+
+
+def test_a_socket_only_node_says_how_to_check_its_health(port):
+    line, advice = "redis-server --port 0 --unixsocket node.sock", "For 'martlet health', set --listen.metrics 127.0.0.1:7080"
+    assert advice in run(f"{line} --check")[1]
+    with running(f"{line} --listen.metrics 127.0.0.1:{port}"):
+        assert run(f"health --connect 127.0.0.1:{port}")[0] == 0
+        assert advice not in Path("redis-server.log").read_text()
 
 
 def test_bind_confines_all_listeners_of_the_image(port, monkeypatch):
