@@ -12,7 +12,7 @@ import Topology
 /// Node 0 leads the home shard. Node 1 leads group 2, which has the hash slot of `{a}`.
 @Suite("Progress with spread keys") struct SpreadProgressTests {
     private func makeRig(rules: String, usesFastPaths: Bool = true) throws -> ClusterRig {
-        let rig = try ClusterRig { $1.takesShortWay = usesFastPaths }
+        let rig = try ClusterRig { ($1.takesShortWay, $1.partByteCount) = (usesFastPaths, 4000) }
         rig.link()
         rig.lead(1, group: 2)
         try setRules(rules, on: rig)
@@ -101,6 +101,22 @@ import Topology
         rig.advance(milliseconds: 3000)
         let words = rig.take(subscriber).split(separator: "\r\n")
         expect(words.filter { $0 == "set" || $0 == "del" }, equals: ["set", "del"])
+    }
+
+    @Test("a series of long writes gives way to a loan", arguments: [false, true])
+    func longWrites(usesFastPaths: Bool) throws {
+        let rig = try makeRig(rules: "2 0 =user:", usesFastPaths: usesFastPaths)
+        let (writer, reader) = (rig.connect(1, .plain), rig.connect(0, .plain))
+        let writes = (0..<40).map {
+            ["SET", "user:{a}", String(repeating: "v", count: 20_000 + $0)]
+        }
+        rig.receive(writes, on: writer)
+        rig.receive(
+            [["EVAL", "return redis.call('STRLEN', KEYS[1])", "2", "user:{a}", "home"]], on: reader)
+        rig.advance(milliseconds: 500)
+        let length = try require(Int(rig.take(reader).dropFirst().dropLast()))
+        expect((20_000..<20_020).contains(length), "the loan saw \(length) bytes")
+        expect(rig.take(writer), equals: String(repeating: "+OK\r\n", count: writes.count))
     }
 
     @Test("a request that waits for its route keeps its shard awake", arguments: [false, true])

@@ -520,7 +520,7 @@ extension LoopCore {
             replicas.servesAnyKey(shard, now: now),
             !services.cluster.hasHadRules
                 || keyGate.isClear(
-                    request[1], in: database, of: index, on: shard, replicas, services)
+                    request, in: database, of: index, on: shard, replicas, services)
                     && (!mayForward || database != .whole(0)
                         || beginRequest(row, byRulesAt: slot, of: index)),
             !mayForward || beginRequestHere(of: index, on: shard)

@@ -57,12 +57,16 @@ struct KeyGate {
     /// Whether a simple request may skip ``verdict(on:_:at:on:for:_:now:_:_:)``.
     @inline(never)
     mutating func isClear(
-        _ key: Span<UInt8>, in database: DatabaseID, of session: SessionIndex, on shard: ShardIndex,
+        _ request: borrowing Request, in database: DatabaseID, of session: SessionIndex,
+        on shard: ShardIndex,
         _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) -> Bool {
         guard !holds(session, on: shard) else { return false }
         guard database == SpreadRules.database else { return true }
+        let key = request[1]
+        // A long request may have to give way to a loan.
         guard Self.isCurrent(shard, replicas, services),
+            !replicas.isSentInParts(request.bytes.count, to: shard, using: services),
             replicas.shards[shard].ownedMachine.custody(of: key) == .own
         else { return false }
         if steps.isEmpty { return true }
