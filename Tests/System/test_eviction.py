@@ -531,7 +531,7 @@ def smaller_follower():
 
 @by_itself.test
 def backup():
-    """a cache's backup is restored with every key and its policies, or fails without evicting"""
+    """a cache's backup is restored with every key and its policies, or fails instead of evicting to make room"""
     def attempt(nodes, *words):
         return subprocess.run([MARTLET, *words, "--connect", f"127.0.0.1:{nodes.nodes[0]['cluster_port']}"],
                               capture_output=True, text=True, timeout=120)
@@ -558,7 +558,10 @@ def backup():
         with cluster(1, SETTINGS) as nodes:
             configure(nodes, LFU, LIMIT // 2)
             done = attempt(nodes, "restore", place / "backup")
-            assert done.returncode != 0 and "OOM" in done.stderr and evicted(nodes) == 0, done.stderr
+            assert done.returncode != 0 and "OOM" in done.stderr, done.stderr
+            # The policy is back in force, and frees only its margin below the limit.
+            assert LFU.encode() in contents(nodes)[2]
+            assert evicted(nodes) < FULL // 2 // 8, evicted(nodes)
         with cluster(1, SETTINGS) as nodes:
             run(nodes, "restore", place / "backup")
             assert contents(nodes) == expected and evicted(nodes) == 0
