@@ -37,7 +37,9 @@ package struct SpreadEditor {
     /// With `report`, a change or cancellation is awaited.
     ///
     /// - Returns: `nil` if the whole database is sharded.
-    package static func run(_ access: ClusterAccess, _ wish: Wish, report: ((Status) -> Void)?)
+    package static func run(
+        _ access: ClusterAccess, _ wish: Wish, warn: (String) -> Void, report: ((Status) -> Void)?
+    )
         throws(BackupFailure) -> Status?
     {
         let caller = try ClusterCaller(access)
@@ -48,6 +50,11 @@ package struct SpreadEditor {
         let editor = SpreadEditor(caller)
         if case .list = wish { return try editor.status() }
         try editor.catchUp()
+        if try editor.mayExceedQuota(with: try editor.goal(of: wish)) {
+            warn(
+                "database 0 has an evicting quota in maxmemory-databases, so keys that exceed their new shard's part of it "
+                    + "will be evicted. To keep them all, raise or remove the quota")
+        }
         return try editor.follow(try editor.begin(wish), report: report)
     }
 
@@ -66,7 +73,6 @@ package struct SpreadEditor {
             SpreadRules(), to: try goal(of: wish).filter { !rules.goal.contains($0) })
         let former = rules.goal
         if let conflict = try conflict(with: added) { throw conflict }
-        try checkQuota(for: try goal(of: wish))
         let started = try start(wish)
         try wait { () throws(BackupFailure) in try status().rules.version >= started.version }
         // From now on the home shard refuses such an index, but one may have been created since the first check.
@@ -76,13 +82,13 @@ package struct SpreadEditor {
         throw conflict
     }
 
-    /// Refuses a move that could overfill a shard's part of an evicting quota. The cluster itself guards the first rule, and
+    /// Whether a move could overfill a shard's part of an evicting quota. The cluster itself guards the first rule, and
     /// removing the last one gives the home shard the whole quota.
-    private func checkQuota(for goal: [String]) throws(BackupFailure) {
+    private func mayExceedQuota(with goal: [String]) throws(BackupFailure) -> Bool {
         guard rules.isActive, !rules.isChanging, !goal.isEmpty, goal != rules.goal,
             let quota = try caller.parameter("maxmemory-databases").flatMap(
                 DatabaseZero.evictingQuota)
-        else { return }
+        else { return false }
         var (fewestSlots, keyCount) = (SlotID.count, 0)
         try caller.forEachShard { slot throws(BackupFailure) in
             let shard = try caller.shardFacts(of: slot)
@@ -93,10 +99,7 @@ package struct SpreadEditor {
         // A hash tag can send all keys to one shard. Eviction begins up to a sixteenth below the limit.
         let room = quota / 2 * fewestSlots / SlotID.count / 16 * 15
         let sizes = try caller.infoNumbers("used_memory_dataset", in: "memory").values
-        guard keyCount > 0, sizes.isEmpty || sizes.reduce(0, +) > room else { return }
-        throw .refused(
-            "database 0 has an evicting quota in maxmemory-databases, and moved keys could exceed their new shard's part of it. "
-                + "Remove the quota, change the rules, and then set a suitable quota")
+        return keyCount > 0 && (sizes.isEmpty || sizes.reduce(0, +) > room)
     }
 
     private func conflict(with added: SpreadRules) throws(BackupFailure) -> BackupFailure? {
@@ -205,6 +208,7 @@ package struct SpreadEditor {
     private func status(of slot: SlotID = SpreadRules.homeSlot) throws(BackupFailure) -> Status {
         let reply: Reply
         do { reply = try caller.ask(words("SPREAD.CHECK \(slot)"), slot: slot) } catch {
+            guard case .unavailable = error else { throw error }
             throw .unavailable(
                 "no leader answers for slot \(slot), so its shard may have lost its quorum. Check martlet cluster status (last attempt: \(error))"
             )

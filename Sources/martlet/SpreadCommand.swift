@@ -56,7 +56,9 @@ struct SpreadCommand: ParsableCommand {
             show(status)
         }
         guard
-            let status = try SpreadEditor.run(options.access(), wish, report: detach ? nil : report)
+            let status = try SpreadEditor.run(
+                options.access(), wish, warn: { Console.error("martlet: warning: \($0)") },
+                report: detach ? nil : report)
         else {
             let text = "every key of database 0 is spread, because plain.database0 is \"sharded\""
             guard remove.isEmpty, !cancel else { throw CommandFailure(.usage, text) }

@@ -112,19 +112,22 @@ def test_replacing_keys_without_their_capture_stream_warns(nodes, client, tmp_pa
     assert client.xrange("events")[-1][1]["event"] == "capture-gap"
 
 
-def test_a_rule_change_that_could_evict_is_refused(nodes, client):
+def test_a_rule_change_that_could_evict_says_so(nodes, client):
+    def warns(*change):
+        done = subprocess.run([MARTLET, "spread", connect(nodes), *change], capture_output=True, text=True, timeout=120, check=True)
+        return "evicting quota" in done.stderr
+
     spread(nodes, "--add", "cache:")
     configure(nodes, "maxmemory-databases", QUOTA)
     fill(client, "cache:", 100)
-    spread(nodes, "--add", "other:")
+    assert not warns("--add", "other:")
     for prefix in ("cache:", "home:"):
         fill(client, prefix, 3000)
-    for change in (("--add", "home:"), ("--remove", "cache:")):
-        assert "evicting quota" in spread(nodes, *change, succeeds=False)
-    spread(nodes, "--add", "cache:")
+    assert not warns("--add", "cache:")
+    assert warns("--add", "home:")
+    assert warns("--remove", "cache:")
     configure(nodes, "maxmemory-databases", "")
-    spread(nodes, "--add", "home:")
-    assert client.dbsize() == 6000
+    assert not warns("--add", "cache:")
 
 
 def test_spread_says_that_it_waits_for_a_quorum():
