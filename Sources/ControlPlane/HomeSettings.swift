@@ -79,4 +79,11 @@ package struct HomeSettings: Sendable {
         self.labels = labels
         self.addresses = addresses
     }
+
+    /// Lengthens the timeouts that must outlast an election with this timeout.
+    package mutating func allowForElections(of milliseconds: Int) {
+        // The last report's age, and two elections with the longest timeout.
+        cutOffMilliseconds = max(cutOffMilliseconds, reportMilliseconds + 4 * milliseconds)
+        masterDownMilliseconds = max(masterDownMilliseconds, 2 * milliseconds)
+    }
 }

@@ -136,12 +136,7 @@ struct LoopThread: Sendable {
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
         settings.replicaAddress = listeners.advertisedReplica
-        // The last report's age, and two elections with the longest timeout.
-        settings.cutOffMilliseconds = max(
-            settings.cutOffMilliseconds,
-            settings.reportMilliseconds + 4 * configuration.settings.electionMilliseconds)
-        settings.masterDownMilliseconds = max(
-            settings.masterDownMilliseconds, 2 * configuration.settings.electionMilliseconds)
+        settings.allowForElections(of: configuration.settings.electionMilliseconds)
         do throws(IdentityError) {
             return try HomeCore(
                 settings: settings, identity: context.folder.identity,

@@ -49,6 +49,15 @@ import Workloads
         expect(drill.untestedCommands, equals: [])
     }
 
+    @Test("in a drill, a node keeps its clients through two slow elections")
+    func slowElections() {
+        var plan = SimulationPlan(seed: SimulationPlan.firstDrillSeed, bug: nil)
+        var generator = SeededGenerator(seed: 1)
+        plan.nodeTimings[0] = NodeTiming(among: [2_000], &generator)
+        let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
+        expect(world.homeSettings(0).cutOffMilliseconds, above: 8_000)
+    }
+
     @Test("a slow disk's recovery brings back no stalls after the faults have ended")
     func healedDisks() throws {
         var plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)

@@ -78,7 +78,7 @@ extension World {
         schedule(.homeTick(life), after: random.time(in: 0...(.milliseconds(50))))
     }
 
-    private func homeSettings(_ node: Int) -> HomeSettings {
+    func homeSettings(_ node: Int) -> HomeSettings {
         let address = nodes[node].address
         let client = nodes[node].clientAddress
         var settings = HomeSettings(
@@ -96,6 +96,10 @@ extension World {
         settings.cluster.growth = growthSettings
         settings.firstNodeCount = plan.growth?.firstNodeCount ?? 0
         settings.awayMilliseconds = 1_500
+        // A drill's clients don't reconnect. Other seeds keep the default, and so reach more disconnections.
+        if plan.isDrill, !plan.nodeTimings.isEmpty {
+            settings.allowForElections(of: plan.nodeTimings[node].electionMilliseconds)
+        }
         settings.applyLevel = nodes[node].applyLevel
         settings.fault = bug?.nodeFault
         return settings
