@@ -23,7 +23,7 @@ import Testing
     {
         let (bytes, pathBytes) = (Array(text.utf8), Array(path.utf8))
         return outcome {
-            var document = JSONDocument(bytes.span, meter: WorkMeter(pauseLimit: 8 << 20))
+            var document = JSONDocument(bytes.span, meter: WorkMeter(pauseLimit: 32 << 20))
             return try document.select(JSONPath(parsing: pathBytes.span, level: level)).count
         }
     }
