@@ -8,7 +8,7 @@ import Topology
 @testable import Node
 @testable import Replication
 
-/// Node 2 once had a corrupt WAL. Shard 1 splits later, and `{c}` goes to the child.
+/// A node's WAL is or was corrupt. Shard 1 splits later, and `{c}` goes to the child.
 @Suite("Splits after a WAL corruption") struct SplitAfterCorruptionTests {
     private let parent = GroupID(1)
 
@@ -71,5 +71,24 @@ import Topology
         }
         try require(isAtRisk == true && rig.inspect(2, group: 10001) == nil)
         try expectChildOnAllNodes(rig)
+    }
+
+    @Test("a leader takes a snapshot for the follower that it needs to commit a split")
+    func laggingQuorum() throws {
+        let rig = try ClusterRig { $1.limits.entryCacheByteCount = 1 }
+        rig.link()
+        rig.readsLog = { _ in nil }
+        rig.delivers = { _, to, message in to != 2 || message.group != parent }
+        expect(rig.run([["SET", "{a}", "1"]], on: rig.connect(0)), equals: "+OK\r\n")
+        rig.advance(milliseconds: 200)
+        split(rig)
+        rig.delivers = { _, _, message in message.group != parent }
+        rig.advance(milliseconds: 150)
+        let isSplitting = rig.withReplica(on: 0) { core, shard in core.replicas.isSplitting(shard) }
+        try require(isSplitting == true && rig.counters(0).snapshotsTaken == 0)
+
+        rig.crash(1)
+        try expectChildOnAllNodes(rig)
+        expect(rig.counters(2).snapshotsInstalled > 0)
     }
 }

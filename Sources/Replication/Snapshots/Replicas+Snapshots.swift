@@ -106,7 +106,14 @@ extension Replicas {
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && snapshots.receiver.progress(of: group) == nil
             && !isBeingRemoved(group, applied)
-            && !(shards[index].isLeader && isSplitting(index))
+            && !(shards[index].isLeader && isSplitting(index) && !splitMayNeedSnapshot(index))
+    }
+
+    /// Whether a follower waits for a snapshot while the split entry is uncommitted. The quorum may depend on that follower.
+    private func splitMayNeedSnapshot(_ index: ShardIndex) -> Bool {
+        guard let entry = shards[index].lifecycle.splitIndex else { return false }
+        return shards[index].raft.commitIndex < entry
+            && snapshots.sender.awaitsSnapshot(of: shards[index].group)
     }
 
     private mutating func beginSnapshot(of index: ShardIndex, using services: inout LoopServices) {
