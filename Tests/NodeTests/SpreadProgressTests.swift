@@ -119,6 +119,26 @@ import Topology
         expect(rig.take(writer), equals: String(repeating: "+OK\r\n", count: writes.count))
     }
 
+    @Test(
+        "a client's next request cancels the want of one that timed out", arguments: [false, true])
+    func abandonedWant(usesFastPaths: Bool) throws {
+        let rig = try makeRig(rules: "2 0 =user:", usesFastPaths: usesFastPaths)
+        func hasWant() throws -> Bool {
+            try require(rig.withReplica(on: 0) { core, _ in core.borrower?.wants.isEmpty == false })
+        }
+        let client = rig.connect(2, .plain)
+        rig.deliversBulk = { $0 != 0 || $1 != 1 }
+        var reply = rig.run([["MSETNX", "user:{a}", "v", "home", "v"]], on: client)
+        for _ in 0..<4000 where reply.isEmpty {
+            rig.advance(milliseconds: 20)
+            reply = rig.take(client)
+        }
+        try require(reply.hasPrefix("-CLUSTERDOWN"), "the reply is \(reply)")
+        try require(hasWant())
+        expect(rig.run([["SET", "home", "v"]], on: client), equals: "+OK\r\n")
+        try expect(hasWant(), equals: false)
+    }
+
     @Test("a request that waits for its route keeps its shard awake", arguments: [false, true])
     func waitingForRoute(usesFastPaths: Bool) throws {
         let rig = try makeRig(rules: "2 0 =user:", usesFastPaths: usesFastPaths)

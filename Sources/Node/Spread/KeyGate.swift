@@ -50,6 +50,9 @@ struct KeyGate {
     private var chains = RequestChains()
     private var note = Note.nothing
     private var waits = SortedMap<SessionIndex, (since: Instant, seenAt: Instant)>()
+    /// The sessions in ``KeyWants``, with the home shard. A want outlives a forwarded request that timed out, and the session's next
+    /// request must pass the gate to cancel it.
+    private var borrowers = SortedMap<SessionIndex, ShardIndex>()
     private var nextSweepAt = Instant.zero
     /// By shard: until when no client may begin a long request, because a step waits for the present one.
     private var longRequestsYieldUntil = SortedMap<ShardIndex, Instant>()
@@ -96,6 +99,7 @@ struct KeyGate {
     private func holds(_ session: SessionIndex, on shard: ShardIndex) -> Bool {
         !chains.isEmpty && chains.chain(of: session, on: shard) != nil
             || !waits.isEmpty && waits.index(of: session) != nil
+            || !borrowers.isEmpty && borrowers[session] == shard
     }
 
     /// The shard must be led here, and have its state.
@@ -187,6 +191,7 @@ struct KeyGate {
             }
             if !keys.isEmpty {
                 borrower?.wants.add(keys, for: reference, fingerprint: fingerprint, now: now)
+                borrowers[session] = shard
             }
             return .wait
         }
@@ -311,6 +316,18 @@ struct KeyGate {
     mutating func endWait(of session: SessionIndex, isResent: Bool = false) {
         waits[session] = nil
         if !isResent { chains.spendLesson(of: session) }
+    }
+
+    /// A request of the session has left the home shard's gate.
+    mutating func endWant(of session: SessionIndex, _ borrower: inout KeyBorrower?) {
+        borrower?.wants.remove(session)
+        borrowers[session] = nil
+    }
+
+    /// Reopens the fast paths to sessions whose wants have expired.
+    mutating func keepBorrowers(in wants: KeyWants?) {
+        guard !borrowers.isEmpty else { return }
+        borrowers.removeAll { session, _ in wants?.contains(session: session) != true }
     }
 
     mutating func sweep(

@@ -89,6 +89,8 @@ struct KeyWants {
         return true
     }
 
+    func contains(session: SessionIndex) -> Bool { wants.index(of: session) != nil }
+
     func contains(loan: UInt64) -> Bool { wants.contains { $1.loan == loan } }
 
     mutating func open(_ loan: UInt64) { change(loan) { $0.isReady = true } }

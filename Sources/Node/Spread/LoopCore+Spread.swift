@@ -65,7 +65,9 @@ extension LoopCore {
         case .executed?, .executedThenWait?, .refused?, .close?: break
         }
         keyGate.endWait(of: session)
-        if shard == replicas.shard(of: SpreadRules.homeSlot) { borrower?.wants.remove(session) }
+        if shard == replicas.shard(of: SpreadRules.homeSlot) {
+            keyGate.endWant(of: session, &borrower)
+        }
     }
 
     /// Sends the next steps of loans and moves, and returns whether there were any.
@@ -73,6 +75,7 @@ extension LoopCore {
     mutating func advanceLoans(now: Moment) -> Bool {
         keyGate.sweep(now: now.boot, replicas, services)
         advanceBorrower(now: now)
+        keyGate.keepBorrowers(in: borrower?.wants)
         for (requests, slot, call) in borrower?.takeCalls() ?? [] {
             let location = KeyLocation(slot: slot, database: SpreadRules.database)
             courier.send(requests, to: location, call, &services)
