@@ -8,13 +8,13 @@ extension Subscribers {
     func isMet(_ dependency: FeedDependency, of group: GroupID, _ services: borrowing LoopServices)
         -> Bool
     {
-        guard let source = services.cluster.directory.shard(of: dependency.slot), source != group,
-            feeds.has(source)
+        guard let source = services.cluster.directory.shard(of: dependency.slot), feeds.has(source)
         else { return true }
-        // The entry may be that of a child which this loop has yet to learn of.
+        // The entry may be that of a child which this loop has yet to learn of, even a child of `group`.
         if splitMarks.contains(where: { $1.parent == source && $0 <= dependency.slot }) {
             return false
         }
+        guard source != group else { return true }
         guard feeds[source].heldSince != nil else {
             // A feed that has yet to open will replay the events since the subscription was requested.
             return feeds[source].delivered.map(dependency.isMet) ?? !changes.awaits(source)

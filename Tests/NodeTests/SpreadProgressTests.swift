@@ -31,6 +31,14 @@ import Topology
         try require(rig.metadata(1).spreadRules == rules)
     }
 
+    private func enableNotifications(on rig: ClusterRig) {
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 9),
+            values: [ParameterValue("notify-keyspace-events", "KA")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 200)
+    }
+
     private func ask(_ rig: ClusterRig, _ words: String...) -> String {
         let client = rig.connect(1, .plain)
         rig.receive([words], on: client)
@@ -86,11 +94,7 @@ import Topology
     @Test("a new subscriber gets a key's events in order though one of its feeds opens late")
     func lateFeed() throws {
         let rig = try makeRig(rules: "2 0 =user:")
-        let change = ParameterChange(
-            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 9),
-            values: [ParameterValue("notify-keyspace-events", "KA")])
-        rig.propose(.setParameters(change))
-        rig.advance(milliseconds: 200)
+        enableNotifications(on: rig)
         let (subscriber, channel) = (rig.connect(2, .plain), "__keyspace@0__:user:{a}")
         rig.deliversBulk = { $0 != 2 || $1 != 0 }
         try require(rig.run([["SUBSCRIBE", channel]], on: subscriber).isEmpty)
@@ -101,6 +105,26 @@ import Topology
         rig.advance(milliseconds: 3000)
         let words = rig.take(subscriber).split(separator: "\r\n")
         expect(words.filter { $0 == "set" || $0 == "del" }, equals: ["set", "del"])
+    }
+
+    @Test(
+        "the home shard's events wait for those of its child, of which the subscriber's node has yet to learn"
+    )
+    func unknownChild() throws {
+        let rig = try makeRig(rules: "2 0 =user:")
+        enableNotifications(on: rig)
+        let subscriber = rig.connect(2, .plain)
+        try require(!rig.run([["SUBSCRIBE", "__keyspace@0__:user:{c}"]], on: subscriber).isEmpty)
+        rig.delivers = { _, to, _ in to != 2 }
+        rig.propose(.splitShard(GroupID(1), at: SlotID(4096)))
+        rig.advance(milliseconds: 150)
+        try require(rig.metadata(2).shard(of: SlotID(4096)) == GroupID(1))
+        try require(ask(rig, "SET", "user:{c}", "v") == "+OK\r\n")
+        try require(ask(rig, "RENAME", "user:{c}", "home") == "+OK\r\n")
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 1000)
+        let words = rig.take(subscriber).split(separator: "\r\n")
+        expect(words.filter { $0 == "set" || $0 == "rename_from" }, equals: ["set", "rename_from"])
     }
 
     @Test("a series of long writes gives way to a loan", arguments: [false, true])
