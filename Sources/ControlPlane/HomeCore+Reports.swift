@@ -123,6 +123,9 @@ extension HomeCore {
         var activity = NodeActivity(loopActivities, folder: folder)
         activity.credentials = credentials
         activity.loopCount = settings.loopCount
+        let use = memory(of: nodeID, now: now)
+        backlogForecast.record(activity.backlog, memory: use, now: now)
+        activity.backlog?.secondsUntilFull = backlogForecast.secondsUntilFull
         for index in loopActivities.indices { loopActivities[index].slowCommands = [] }
         note(activity, of: nodeID, now: now)
         if !proxyTraffic.proxies(now: now).isEmpty {

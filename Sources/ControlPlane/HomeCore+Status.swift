@@ -76,7 +76,10 @@ extension HomeCore {
                 .nodeCatchingUp,
                 "node \(shownName(node)) has not caught up with its shards' leaders\(detail)")
         }
-        all += memoryWarnings(now: now.boot)
+        let memory = memoryWarnings(now: now.boot)
+        let isFull = memory.contains { $0.code == .memoryFull && $0.namesQueue }
+        all += backlogWarnings(now: now.boot).filter { !isFull || $0.code != .queueGrowing }
+        all += memory
         all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
         return all + credentialWarnings(now: now)
     }
@@ -169,15 +172,34 @@ extension HomeCore {
             }
         }
         return uses.filter(\.use.isScarce).map { node, use in
-            use.isFull || isRefusing
+            let (name, isFull) = (shownName(node), use.isFull || isRefusing)
+            if let backlog = activity(of: node, now: now)?.backlog {
+                return isFull
+                    ? ClusterWarning.memoryFull(on: name, use, backlog: backlog)
+                    : ClusterWarning.memoryLow(on: name, use, backlog: backlog)
+            }
+            return isFull
                 ? ClusterWarning(
-                    .memoryFull,
-                    "node \(shownName(node)) is out of memory: writes that need more are refused")
+                    .memoryFull, "node \(name) is out of memory: writes that need more are refused")
                 : ClusterWarning(
                     .memoryLow,
-                    "node \(shownName(node)) is low on memory: data uses \(use.percent) % of the limit"
-                )
+                    "node \(name) is low on memory: data uses \(use.percent) % of the limit")
         }
+    }
+
+    /// At most one for each queue, although all of its replicas report it.
+    private func backlogWarnings(now: Instant) -> [ClusterWarning] {
+        func urgency(_ backlog: Backlog) -> Int {
+            backlog.quota?.isFull == true ? -1 : backlog.secondsUntilFull ?? .max
+        }
+        let reported = directory.nodes.keys.compactMap { activity(of: $0, now: now)?.backlog }
+        var queues: [Backlog] = []
+        for backlog in reported.sorted(by: { urgency($0) < urgency($1) })
+        where !queues.contains(where: { $0.database == backlog.database && $0.key == backlog.key })
+        {
+            queues.append(backlog)
+        }
+        return queues.compactMap(ClusterWarning.outlook)
     }
 
     func memory(of node: NodeID, now: Instant) -> MemoryUse? {

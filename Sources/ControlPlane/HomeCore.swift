@@ -60,6 +60,7 @@ package struct HomeCore: ~Copyable {
     /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
     var loopMemories = SortedMap<Int, MemoryUse>()
     var memories = SortedMap<NodeID, (use: MemoryUse, at: Instant)>()
+    var backlogForecast = BacklogForecast()
     var laggingNodes = LaggingNodes()
     var catchUp = CatchUpTracker()
     var moveRates = MoveRates()

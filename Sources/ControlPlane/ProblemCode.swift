@@ -48,6 +48,8 @@ package enum ProblemCode: String, Sendable {
     case diskStalled = "disk-stalled"
     case memoryLow = "memory-low"
     case memoryFull = "memory-full"
+    case quotaFull = "quota-full"
+    case queueGrowing = "queue-growing"
     case recoveryWindowShrunk = "recovery-window-shrunk"
 
     // Security

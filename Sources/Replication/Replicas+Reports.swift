@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import NodeProtocol
 import Primitives
 import Sessions
@@ -144,6 +145,8 @@ extension Replicas {
         }
         report.memoryLimit = memory.limit
         report.obtainableByteCount = min(memory.obtainable, memory.limit)
+        report.queueReserveByteCount = queueReserveByteCount
+        report.backlog = reportedBacklog
         report.queues.diskRequestCount = requestsUnderWay.count
         report.commitLatency = commitLatency
         report.diskLatency = diskLatency
@@ -155,6 +158,17 @@ extension Replicas {
         report.saves = saves.status
         report.isSnapshotRefused = diskWatch.isSnapshotRefused
         report.outgoingSnapshotCount = snapshots.sender.targets.count
+    }
+
+    /// This event loop's longest queue, for the status, `INFO` and the metrics.
+    package var reportedBacklog: Backlog? {
+        guard let (database, queue) = longestQueue else { return nil }
+        // A database that evicts is normally at its quota.
+        let quota = memory.rules[database].policy == .none ? backlogQuota : nil
+        return Backlog(
+            database: database, key: queue.key, length: queue.count,
+            reserveByteCount: queueReserveByteCount,
+            quota: quota.map { Backlog.Quota(usedByteCount: $0.used, limitByteCount: $0.limit) })
     }
 
     /// The key counts of all loaded replicas, whether they lead or not.

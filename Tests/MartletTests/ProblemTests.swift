@@ -136,6 +136,19 @@ import Testing
         expect(advice(.memoryFull).hasSuffix("currently overrides limits.max-memory."))
     }
 
+    @Test("is a backlog, which needs more workers")
+    func backlog() {
+        let expected: [(ProblemCode, Problem.Severity)] = [
+            (.memoryFull, .critical), (.quotaFull, .critical), (.queueGrowing, .warning),
+        ]
+        for (code, severity) in expected {
+            let warning = ClusterWarning(code, "text", namesQueue: true)
+            let problem = healthy().findProblems(warnings: [warning]).first
+            expect(problem?.severity, equals: severity)
+            expect(problem?.advice?.hasPrefix("Start more workers"), equals: true)
+        }
+    }
+
     @Test(
         "takes its severity from its code, whatever the text says",
         arguments: [

@@ -22,6 +22,7 @@ class Rise(NamedTuple):
 WELL, WRONG, AFTER = 30, 120, 180
 
 BUCKETS = "martlet_disk_sync_duration_seconds_bucket"
+QUEUE = '{database="0", queue="celery"}'
 CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletServerDown": {'up{job="martlet", instance="a"}': Value(1, 0)},
     "MartletNotReady": {"martlet_ready": Value(1, 0)},
@@ -36,6 +37,11 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletMemoryFull": {"martlet_used_memory_bytes": Value(80, 80), "martlet_max_memory_bytes": Value(0, 70),
                           "martlet_memory_refusals_total": Rise(0, 0)},
     "MartletMemoryFills": {"martlet_used_memory_bytes": Value(80, 95), "martlet_max_memory_bytes": Value(100, 100)},
+    "MartletQueueGrows": {f"martlet_backlog_length{QUEUE}": Rise(0, 100), "martlet_obtainable_memory_bytes": Value(40, 0),
+                          "martlet_max_memory_bytes": Value(100, 100)},
+    "MartletQueueFull": {f"martlet_backlog_length{QUEUE}": Value(500, 900), "martlet_memory_refusals_total": Rise(0, 1)},
+    "MartletQueueQuotaFull": {f"martlet_backlog_quota_free_bytes{QUEUE}": Value(40, 1),
+                              f"martlet_backlog_quota_bytes{QUEUE}": Value(100, 100)},
     # A few writes wait in each burst.
     "MartletWritesWaitForMemory": {"martlet_memory_waits_total": Rise(5, 600)},
     "MartletSlowDisk": {f'{BUCKETS}{{le="0.065"}}': Rise(100, 0), f'{BUCKETS}{{le="1"}}': Rise(100, 100),

@@ -201,3 +201,28 @@ def test_the_admin_port_masks_credentials_in_key_names():
             client.xgroup_create(stream, "readers", 0)
         wait_until(lambda: len(keys("/topology", "streams")) == 2 and keys("/topology", "locks"), 30, "the streams and the lock are listed")
         assert keys("/topology", "streams") == {"token:…", "EmailNotificationsQueue"} and keys("/topology", "locks") == {"lock:sess:…"}
+
+
+def test_a_full_queue_is_named():
+    with harness.cluster(1, ["cluster.shards=1", "limits.max-memory=32mb"]) as nodes:
+        nodes.wait_ready()
+        node = nodes.nodes[0]
+        with Client(node["plain_port"]) as client:
+            client.ok("SELECT", 3)
+
+            def is_refused():
+                return client.run("LPUSH", "queue:mail", "j" * 50_000).startswith(b"-OOM")
+
+            def status():
+                command = [harness.MARTLET, "cluster", "status", "--connect", f"127.0.0.1:{node['admin_port']}"]
+                return " ".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.split())
+
+            assert any(is_refused() for _ in range(2000))
+            wait_until(lambda: is_refused() and "out of memory: queue 'queue:mail' in database 3" in status(), 20, status)
+            assert "Start more workers" in status()
+            length = client.ask("LLEN", "queue:mail")
+            expect(lambda: [info(client, "memory")[f"martlet_backlog_{name}"] for name in ("queue", "database", "length")],
+                   ["queue:mail", "3", str(length)])
+            assert client.info("martlet_memory_reserve") > 0
+            page = harness.admin(node, "/metrics")[1].decode()
+            assert re.search(rf'^martlet_backlog_length{{.*database="3",queue="queue:mail"}} {length}$', page, re.MULTILINE)

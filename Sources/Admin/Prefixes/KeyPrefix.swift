@@ -29,11 +29,7 @@ struct KeyPrefix: Hashable, Sendable {
     private static let colon = UInt8(ascii: ":")
     private static let separators = Array(":-_./|#{} ".utf8)
     /// Identifiers follow these, with or without a separator.
-    private static let libraryNames = [
-        "django.contrib.sessions.cached_db", "django.contrib.sessions.cache", "celery-task-meta-",
-        "celery-taskset-meta-", "_kombu.binding.", "sf_s", "PHPREDIS_SESSION:", "sess:", "session:",
-        "sessions:", "token:", "tokens:",
-    ].map { Array($0.utf8) }
+    private static let libraryNames = IdentifierPrefixes.all
     /// The default keys and prefixes of Celery, Sidekiq, RQ, Resque, BullMQ, Dramatiq and Asynq.
     private static let queueKeys = [
         "celery", "unacked", "unacked_index", "unacked_mutex", "queues", "schedule", "retry",
@@ -89,11 +85,6 @@ struct KeyPrefix: Hashable, Sendable {
             return [KeyPrefix([], .binary)]
         }
         return path
-    }
-
-    /// Where the first of the names ends that libraries put before an identifier.
-    static func endOfLibraryName(in name: [UInt8]) -> Int? {
-        libraryNames.compactMap { name.firstRange(of: $0)?.upperBound }.min()
     }
 
     private init(_ bytes: ArraySlice<UInt8>, _ kind: Kind) {

@@ -327,11 +327,18 @@ extension StatusReport {
 
     private func problem(for warning: ClusterWarning) -> Problem {
         let critical: [ProblemCode] = [
-            .memoryFull, .certificateExpired, .logConflict, .clientsPaused, .tooFewReplicas,
+            .memoryFull, .quotaFull, .certificateExpired, .logConflict, .clientsPaused,
+            .tooFewReplicas,
         ]
         let advice: String? =
             switch warning.code {
-            case .memoryLow, .memoryFull: memoryAdvice
+            case .memoryLow, .memoryFull:
+                warning.namesQueue
+                    ? "\(Self.workerAdvice) If other data fills the memory: \(memoryAdvice)"
+                    : memoryAdvice
+            case .quotaFull: "\(Self.workerAdvice) Or raise the quota in maxmemory-databases."
+            case .queueGrowing:
+                "\(Self.workerAdvice) At the limit, its producers get -OOM."
             case .nodeCatchingUp: "Wait for it before you stop another node."
             case .certificateExpiring, .certificateExpired:
                 "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."
@@ -346,6 +353,9 @@ extension StatusReport {
             warning.code, severity: critical.contains(warning.code) ? .critical : .warning,
             what: warning.text, advice: advice)
     }
+
+    private static let workerAdvice =
+        "Start more workers for the queue, or slow down its producers."
 
     private var memoryAdvice: String {
         "Delete keys or let them expire. For a cache, enable eviction (docs/capacity.md), after setting "

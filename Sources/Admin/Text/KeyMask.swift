@@ -1,3 +1,5 @@
+import Telemetry
+
 /// Cuts key names before a session ID or token. Those are credentials, and the admin port has no passwords.
 enum KeyMask {
     private static let tokenByteCount = 20
@@ -16,7 +18,7 @@ enum KeyMask {
     ) -> String {
         let isTruncated = name.count >= limit
         let ends = [
-            KeyPrefix.endOfLibraryName(in: name), startOfToken(in: name, isTruncated: isTruncated),
+            IdentifierPrefixes.end(in: name), startOfToken(in: name, isTruncated: isTruncated),
             isTruncated ? name.count : nil,
         ]
         return cut(name, at: ends.compactMap(\.self).min(), text: text)
@@ -24,7 +26,7 @@ enum KeyMask {
 
     /// The same for a stream. Developers choose those names, so a long word is no sign of a token.
     static func streamLabel(_ name: [UInt8], text: ([UInt8]) -> String = decoded) -> String {
-        cut(name, at: KeyPrefix.endOfLibraryName(in: name), text: text)
+        cut(name, at: IdentifierPrefixes.end(in: name), text: text)
     }
 
     static func decoded(_ name: [UInt8]) -> String { String(decoding: name, as: UTF8.self) }

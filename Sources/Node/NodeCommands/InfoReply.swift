@@ -145,6 +145,13 @@ struct InfoReply {
         section.add("martlet_database_quota", evictionRule.quota)
         section.add(
             "martlet_database_memory", report.databaseByteCounts[Int(wish.database.rawValue)])
+        // Nodes don't send these to proxies.
+        if process.fullestNode == nil {
+            section.add("martlet_memory_reserve", report.queueReserveByteCount)
+            section.add("martlet_backlog_queue", report.backlog?.name ?? "")
+            section.add("martlet_backlog_database", report.backlog?.databaseLabel ?? "")
+            section.add("martlet_backlog_length", report.backlog?.length ?? 0)
+        }
         section.add("mem_not_counted_for_evict", report.garbageByteCount)
         if let fragmentation = MemoryReport(report, host: host).fragmentation {
             section.add("mem_fragmentation_ratio", fragmentation.ratio)
@@ -204,6 +211,7 @@ struct InfoReply {
         section.add("expired_keys", max(0, statistics.expiredKeys - statistics.expiredFields))
         section.add("expired_subkeys", statistics.expiredFields)
         section.add("evicted_keys", statistics.evictedKeys)
+        section.add("evicted_clients", statistics.evictedClients)
         section.add("keyspace_hits", statistics.keyspaceHits)
         section.add("keyspace_misses", statistics.keyspaceMisses)
         section.add("pubsub_channels", report.listeners.channels)

@@ -125,6 +125,7 @@ struct LoopReporter {
             activity.slowCommands.keepSlowest(limit)
         }
         activity.busyKeys = replicas.busyKeySearch.found
+        activity.backlog = replicas.reportedBacklog
         if let processorPercent, let machine = replicas.ledMachine(of: .whole(0)),
             machine.keyCount(of: .whole(0)) > 0
         {

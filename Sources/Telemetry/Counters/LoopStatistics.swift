@@ -15,6 +15,8 @@ package struct LoopStatistics: Equatable, Sendable {
     package var parked = 0
     /// Clients closed because they took none of their output, though there was much of it.
     package var stalledClients = 0
+    /// Clients closed because all clients' buffers together exceeded `maxmemory-clients`.
+    package var evictedClients = 0
     /// Clients that have moved here from another event loop.
     package var clientMigrations = 0
     /// Frames of peers and proxies that another event loop received for this one.
@@ -130,6 +132,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.recoveredReplies -= baseline.recoveredReplies
         rest.unknownOutcomes -= baseline.unknownOutcomes
         rest.stalledClients -= baseline.stalledClients
+        rest.evictedClients -= baseline.evictedClients
         rest.clientMigrations -= baseline.clientMigrations
         rest.relayedFrames -= baseline.relayedFrames
         rest.keyspaceHits -= baseline.keyspaceHits

@@ -24,6 +24,7 @@ package enum MetricsText {
             addClients(report, to: &page)
             addStorage(report, to: &page)
             addEviction(report, to: &page)
+            addBacklog(report, to: &page)
         }
         add(node, to: &page)
         return page.text
@@ -162,6 +163,9 @@ package enum MetricsText {
         page.counter(
             "stalled_clients_total", statistics.stalledClients,
             "Clients disconnected for not reading replies.")
+        page.counter(
+            "evicted_clients_total", statistics.evictedClients,
+            "Clients disconnected because client buffers exceeded maxmemory-clients.")
         page.metric("queue_bytes", "gauge", "Queued bytes.") {
             $0.sample(UInt64(report.queues.proposalByteCount), [("queue", "proposals")])
             $0.sample(UInt64(report.queues.outputByteCount), [("queue", "replies")])
@@ -193,6 +197,29 @@ package enum MetricsText {
         page.gauge(
             "capture_backlog_bytes", report.queuedEventByteCount,
             "Memory of captured events that have yet to reach their streams.")
+    }
+
+    private static func addBacklog(_ report: LoopReport, to page: inout MetricsPage) {
+        page.gauge(
+            "memory_reserve_bytes", report.queueReserveByteCount,
+            "Memory above the limit that lets a full queue drain; 0 without a long queue.")
+        func gauge(_ name: String, _ value: Int?, _ help: String) {
+            page.metric(name, "gauge", help) {
+                guard let backlog = report.backlog, let value else { return }
+                $0.sample(
+                    UInt64(clamping: value),
+                    [("database", backlog.databaseLabel), ("queue", backlog.maskedName)])
+            }
+        }
+        gauge(
+            "backlog_length", report.backlog?.length,
+            "Elements in the longest queue, once half of the memory limit or quota is used.")
+        gauge(
+            "backlog_quota_bytes", report.backlog?.quota?.limitByteCount,
+            "Memory quota of that queue's database on its shard.")
+        gauge(
+            "backlog_quota_free_bytes", report.backlog?.quota?.freeByteCount,
+            "Unused part of that quota.")
     }
 
     private static func addStorage(_ report: LoopReport, to page: inout MetricsPage) {

@@ -45,6 +45,9 @@ package struct LoopReport: Sendable {
     package var memoryLimit = 0
     /// See ``MemoryUse/obtainableByteCount``.
     package var obtainableByteCount = 0
+    /// The node's reserve above ``memoryLimit``; 0 while it has no long queue.
+    package var queueReserveByteCount = 0
+    package var backlog: Backlog?
     /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
     package var garbageByteCount = 0
     package var garbageCount = 0
@@ -157,6 +160,8 @@ package struct LoopReport: Sendable {
         entryByteCount += other.entryByteCount
         obtainableByteCount = max(obtainableByteCount, other.obtainableByteCount)
         memoryLimit = max(memoryLimit, other.memoryLimit)
+        queueReserveByteCount = max(queueReserveByteCount, other.queueReserveByteCount)
+        backlog = Backlog.worse(backlog, other.backlog)
         garbageByteCount += other.garbageByteCount
         garbageCount += other.garbageCount
         queuedEventByteCount += other.queuedEventByteCount
@@ -188,6 +193,7 @@ package struct LoopReport: Sendable {
         statistics.expiredKeys += other.statistics.expiredKeys
         statistics.expiredFields += other.statistics.expiredFields
         statistics.evictedKeys += other.statistics.evictedKeys
+        statistics.evictedClients += other.statistics.evictedClients
         statistics.evictedByteCount += other.statistics.evictedByteCount
         statistics.memoryWaits += other.statistics.memoryWaits
         statistics.leadershipsLost += other.statistics.leadershipsLost

@@ -31,6 +31,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var roundTrips: [Int]?
     /// 1 from earlier releases.
     package var loopCount = 1
+    /// Sent from ``ApplyLevel/queueReserve`` on.
+    package var backlog: Backlog?
 
     package init() {}
 }
@@ -81,6 +83,7 @@ package struct LoopActivity: Sendable {
     package var busyKeys = BusyKeys()
     /// Only on a proxy.
     package var proxy: ProxyActivity?
+    package var backlog: Backlog?
     package var databaseLoad: DatabaseLoad?
     /// For each numbered database, how often its clients have sent input. A pipeline usually counts once.
     package var roundTrips = [Int](repeating: 0, count: DatabaseID.wholeCount)
@@ -98,6 +101,7 @@ extension NodeActivity {
         case recoveryWindow = 2
         case roundTrips = 3
         case loopCount = 4
+        case backlog = 5
     }
 
     /// - Parameters:
@@ -114,6 +118,7 @@ extension NodeActivity {
             latency.add(loop.commitLatency)
             slowCommands += loop.slowCommands
             databaseLoad = databaseLoad ?? loop.databaseLoad
+            backlog = Backlog.worse(backlog, loop.backlog)
         }
         roundTrips = (0..<DatabaseID.wholeCount).map { number in
             loops.reduce(0) { $0 + $1.roundTrips[number] }
@@ -162,6 +167,10 @@ extension NodeActivity {
             for count in roundTrips { bytes.append(littleEndian: UInt32(clamping: count)) }
         }
         if loopCount > 1 { bytes += [Section.loopCount.rawValue, UInt8(clamping: loopCount)] }
+        if let backlog, level >= ApplyLevel.queueReserve {
+            bytes.append(Section.backlog.rawValue)
+            backlog.encode(into: &bytes)
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -198,6 +207,7 @@ extension NodeActivity {
                     roundTrips?.append(Int(try reader.read(UInt32.self, "round trips")))
                 }
             case .loopCount: loopCount = max(1, Int(try reader.read(UInt8.self, "event loops")))
+            case .backlog: backlog = try Backlog(reading: &reader)
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }
         }

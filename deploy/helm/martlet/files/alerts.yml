@@ -105,6 +105,45 @@ groups:
             Too little data is evictable. Writes are refused at maxmemory or limits.max-memory. Delete or expire keys,
             enable eviction with maxmemory-policy, or raise the limit if the host has free memory.
 
+      - alert: MartletQueueGrows
+        expr: >-
+          martlet_backlog_length and delta(martlet_backlog_length[5m]) > 0
+          and (
+            predict_linear(martlet_backlog_quota_free_bytes[5m], 900) <= 0
+            or martlet_backlog_length and ignoring (database, queue)
+              (predict_linear(martlet_obtainable_memory_bytes[5m], 900) <= 0 and martlet_max_memory_bytes > 0)
+          )
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} in database {{ $labels.database }} is filling the memory of {{ $labels.instance }}"
+          description: >-
+            Its length is {{ $value | humanize }}. At the current rate, memory reaches maxmemory or the database's quota
+            within 15 minutes, and the queue's producers then get OOM. Start more workers, or slow down the producers.
+
+      - alert: MartletQueueFull
+        expr: >-
+          martlet_backlog_length and ignoring (database, queue) (
+            martlet_used_memory_bytes >= (martlet_max_memory_bytes > 0) unless martlet_obtainable_memory_bytes > 0
+            or increase(martlet_memory_refusals_total[5m]) > 0
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses the producers of queue {{ $labels.queue }} in database {{ $labels.database }}"
+          description: >-
+            Memory is full, and the queue's length is {{ $value | humanize }}. Workers and other writes use the reserve
+            (maxmemory-reserve). Start more workers, or raise the limit if the host has free memory.
+
+      # Producers are refused just below the quota, where their next job doesn't fit.
+      - alert: MartletQueueQuotaFull
+        expr: martlet_backlog_quota_free_bytes <= martlet_backlog_quota_bytes / 50
+        labels: {severity: critical}
+        annotations:
+          summary: "The quota of database {{ $labels.database }} is full, and refuses the producers of queue {{ $labels.queue }}"
+          description: >-
+            Workers and other writes use the reserve (maxmemory-reserve). Start more workers, or raise the quota in
+            maxmemory-databases.
+
       - alert: MartletWritesWaitForMemory
         expr: rate(martlet_memory_waits_total[2m]) > 1
         for: 15m
