@@ -71,16 +71,18 @@ def silent_clients():
             assert admin({"admin_port": base + 80}, "/readyz")[0] == 200
             most = int(answered(client)["Clients"]["maxclients"])
             assert 100 <= most < DESCRIPTORS, most
-            own = len(os.listdir(f"/proc/{process.pid}/fd")) - most
-            assert own < (DESCRIPTORS - most) / 2, f"the node itself has {own} of {DESCRIPTORS - most}"
 
             def counted():
                 info = answered(client)
                 found = int(info["Clients"]["connected_clients"]), int(info["Stats"]["rejected_connections"])
                 return found == (most, len(crowd) + 1 - most)
             wait_until(counted, 10, lambda: f"{answered(client)} of {most}")
+            # The spare connections for operators are refused only once they have been idle.
+            wait_until(lambda: len(readable(crowd)) >= len(crowd) + 1 - most, 10, "all excess clients are refused")
             told = readable(crowd)
             assert len(told) == len(crowd) + 1 - most and all(map(is_refused, told))
+            own = len(os.listdir(f"/proc/{process.pid}/fd")) - most
+            assert own < (DESCRIPTORS - most) / 2, f"the node itself has {own} of {DESCRIPTORS - most}"
             lowered = said(path, "file descriptor limit")
             assert len(lowered) == 1 and f" {DESCRIPTORS} " in lowered[0] and f" {most} " in lowered[0], lowered
             for connection in crowd:

@@ -117,7 +117,7 @@ def test_migrated_client_counts_once_toward_maxclients(connect, observer):
     try:
         use(connect(), 1)
         use(connect(), 2)
-        assert connect().next() == "-ERR max number of clients reached"
+        assert connect().ask("PING") == "-ERR max number of clients reached"
         assert observer.info(MIGRATIONS) == 2
     finally:
         observer.ok("CONFIG", "SET", "maxclients", 1000)

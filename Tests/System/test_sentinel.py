@@ -317,7 +317,7 @@ def test_connections_count_as_clients():
             return b""
 
         with connect(nodes.nodes[0]) as first, connect(nodes.nodes[0]) as second:
-            assert first.run("PING") == b"+PONG\r\n" and b"max number of clients" in second.reply()
+            assert first.run("PING") == b"+PONG\r\n" and b"max number of clients" in second.run("PING")
         wait_until(lambda: ping() == b"+PONG\r\n", 10, "a closed connection no longer counts")
 
 

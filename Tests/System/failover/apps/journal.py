@@ -1,12 +1,14 @@
 """What the applications share: the server's address, the producer's loop, and a journal file that is independent of the server.
 
 Its lines are `accepted 7` (the producer's call for job or message 7 returned), `raised 7`, `hung 7` (it timed out) and `ran 7`
-(a worker executed or received it)."""
+(a worker executed or received it). `refused 7` precedes `raised 7` if the error was OOM. Jobs hang while the file `hold` exists."""
 import asyncio
+import base64
 import itertools
 import logging
 import os
 import pathlib
+import re
 import time
 import traceback
 from collections.abc import Awaitable, Callable, Coroutine
@@ -24,6 +26,8 @@ CALL_SECONDS = 0.3
 HANG_SECONDS = 30
 # A message that is not counted.
 PROBE = -1
+# If set, a job is its number followed by this many random characters, which RQ can't compress much.
+JOB_BYTES = int(os.environ.get("FAILOVER_JOB_BYTES", "0"))
 
 
 def master(package=redis, **options):
@@ -36,7 +40,13 @@ def note(event, number):
 
 
 def work(number):
-    note("ran", number)
+    while (FOLDER / "hold").exists():
+        time.sleep(0.05)
+    note("ran", str(number).partition(" ")[0])
+
+
+def payload(number):
+    return f"{number} {base64.b64encode(os.urandom(JOB_BYTES * 3 // 4)).decode()}" if JOB_BYTES else number
 
 
 def produce(enqueue):
@@ -44,10 +54,13 @@ def produce(enqueue):
         if (FOLDER / "stop").exists():
             return
         try:
-            enqueue(number)
+            enqueue(payload(number))
             note("accepted", number)
         except Exception as error:
             traceback.print_exc()
+            if re.search(r"\bOOM |OutOfMemoryError", traceback.format_exc()):
+                note("refused", number)
+                time.sleep(0.05)
             note("hung" if isinstance(error, TimeoutError) else "raised", number)
         time.sleep(float(os.environ["FAILOVER_INTERVAL"]))
 

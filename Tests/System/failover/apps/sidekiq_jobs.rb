@@ -2,6 +2,7 @@
 require "sidekiq"
 
 FOLDER = ENV.fetch("FAILOVER_FOLDER")
+JOB_BYTES = Integer(ENV.fetch("FAILOVER_JOB_BYTES", "0"))
 SENTINELS = ENV.fetch("FAILOVER_SENTINELS").split.map { |port| {host: "127.0.0.1", port: Integer(port)} }
 OPTIONS = if SENTINELS.empty?
   {url: ENV.fetch("FAILOVER_URL")}
@@ -22,7 +23,8 @@ class Job
   include Sidekiq::Worker
 
   def perform(number)
-    note("ran", number)
+    sleep 0.05 while File.exist?("#{FOLDER}/hold")
+    note("ran", number.to_i)
   end
 end
 
@@ -30,10 +32,14 @@ if $PROGRAM_NAME == __FILE__
   (0..).each do |number|
     break if File.exist?("#{FOLDER}/stop")
     begin
-      Job.perform_async(number)
+      Job.perform_async(JOB_BYTES.zero? ? number : "#{number} #{"j" * JOB_BYTES}")
       note("accepted", number)
     rescue => error
       warn error.full_message
+      if error.full_message.match?(/\bOOM /)
+        note("refused", number)
+        sleep 0.05
+      end
       note("raised", number)
     end
     sleep Float(ENV.fetch("FAILOVER_INTERVAL"))

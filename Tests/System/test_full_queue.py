@@ -1,0 +1,357 @@
+"""A backlog that reaches maxmemory stops its producers only. Workers and other clients use a reserve above the limit."""
+import contextlib
+import itertools
+import json
+
+import harness
+import proxies
+import pytest
+from harness import wait_until
+from messages import Client, connect
+from pipelines import leader_of
+from test_spread import spread
+
+SETTINGS = (*harness.CALM, proxies.SECRET, "cluster.shards=4", "cluster.shards-per-node=0", "raft.state-check=1s")
+LIMIT = 4 << 20
+RESERVE = LIMIT // 2
+# Limits are approximate. This is far less than the distance between two of them.
+SLACK = RESERVE // 8
+JOB = "j" * (16 << 10)
+NUMBERS = itertools.count()
+
+ENQUEUE = "redis.call('HSET', KEYS[2], 'job', ARGV[1]) return redis.call('LPUSH', KEYS[1], ARGV[1])"
+# Like Dramatiq's, it writes before it shows that it is a worker's.
+FETCH = "redis.call('SET', KEYS[2], ARGV[1]) return redis.call('RPOP', KEYS[1])"
+REQUEUE = "redis.call('RPOP', KEYS[1]) for i = 1, ARGV[2] do redis.call('LPUSH', KEYS[1], ARGV[1]) end return 1"
+LIBRARY_KEYS = ("unacked", "unacked_index", "_kombu.binding.celery", "celery-task-meta-1", "rq:worker:1", "bull:jobs:1",
+                "dramatiq:__heartbeats__", "huey.results.jobs", "arq:in-progress:1")
+
+
+def is_error(reply):
+    return isinstance(reply, str) and reply.startswith("-")
+
+
+def accepted(client, *words):
+    reply = client.ask(*words)
+    assert not is_error(reply), f"{words[0]} {words[1]}: {reply}"
+    return reply
+
+
+def refused(client, *words):
+    reply = client.ask(*words)
+    assert str(reply).startswith("-OOM"), f"{words[0]} {words[1]}: {str(reply)[:100]}"
+
+
+def push(key="jobs"):
+    return "LPUSH", key, JOB
+
+
+def session():
+    return "SET", f"session:{next(NUMBERS)}", JOB
+
+
+def bookkeeping():
+    return "HSET", "unacked", next(NUMBERS), JOB
+
+
+def fill(client, write, level, gauge="used_memory"):
+    """Repeats a write until it is refused at `level`, and returns how often it was accepted."""
+    count = 0
+
+    def is_full():
+        nonlocal count
+        while not is_error(reply := client.ask(*write())):
+            count += 1
+            assert count * len(JOB) < level + SLACK, f"{write()[:2]} is never refused"
+        assert reply.startswith("-OOM"), reply
+        # Deleted values count for a moment longer, and so does another node's older report.
+        return client.info(gauge) > level - SLACK
+
+    wait_until(is_full, 2, lambda: f"{write()[:2]} is accepted up to {level} bytes, not {client.info(gauge)}")
+    assert client.info(gauge) < level + SLACK, f"{write()[:2]} is accepted beyond {level} bytes"
+    return count
+
+
+def exceed(client, write=session):
+    """Goes so far beyond a limit that no later request can find room below it."""
+    for _ in range(SLACK // len(JOB)):
+        wait_until(lambda: not is_error(client.ask(*write())), 2, lambda: f"the reserve admits {write()[:2]}: {client.ask(*write())}")
+
+
+def fill_queue(client, key="jobs", gauge="used_memory"):
+    count = fill(client, lambda: push(key), LIMIT, gauge)
+    exceed(client)
+    return count
+
+
+def check_others_go_on(client):
+    number = next(NUMBERS)
+    accepted(client, *session())
+    assert accepted(client, "LOCK.ACQUIRE", f"lock:{number}", "owner", "PX", 60_000)
+    assert accepted(client, "RATE.LIMIT", f"limit:{number}", 10, 60_000)[0] == 1
+
+
+def check_drains(client, count, key="jobs"):
+    """Takes every job as a reliable worker does. Then producers are admitted again."""
+    for _ in range(count):
+        assert accepted(client, "LMOVE", key, f"{{{key}}}:active", "RIGHT", "LEFT") == JOB
+        assert accepted(client, "LPOP", f"{{{key}}}:active") == JOB
+    assert client.ask("LLEN", key) == 0
+    wait_until(lambda: client.ask(*push(key)) == 1, 5, "a producer is admitted again")
+
+
+def check_replicas_are_equal(nodes):
+    def sizes():
+        reports = [json.loads(harness.admin(node, "/topology")[1]) for node in nodes.nodes]
+        return {tuple((shard["id"], shard["keys"]) for shard in report["shards"]) for report in reports}
+
+    wait_until(lambda: len(sizes()) == 1, 10, lambda: f"all nodes have the same keys: {sizes()}")
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(connect(nodes, node["number"])) for node in nodes.nodes]
+        # A check may be under way, so each shard gets two.
+        goals = [client.info("martlet_state_checks") + 2 * client.info("martlet_groups_hosted") for client in clients]
+
+        def are_checked():
+            # Only shards that change are compared.
+            for database in range(0, 16, 4):
+                clients[0].ok("SELECT", database)
+                clients[0].ask("DEL", "absent")
+            return all(client.info("martlet_state_checks") >= goal for client, goal in zip(clients, goals, strict=True))
+
+        wait_until(are_checked, 10, "replicas compare their checksums")
+        assert [client.info("martlet_state_differences") for client in clients] == [0] * len(clients)
+
+
+def configure(nodes, *words):
+    with connect(nodes, 1) as client:
+        client.ok("CONFIG", "SET", *words)
+    nodes.wait_reported()
+
+
+@contextlib.contextmanager
+def limited_cluster(count=3):
+    with harness.cluster(count, SETTINGS) as nodes:
+        nodes.hold_leaders()
+        configure(nodes, "maxmemory", LIMIT)
+        yield nodes
+
+
+def follower_of(nodes):
+    return leader_of(nodes) % 3 + 1
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with limited_cluster() as nodes:
+        yield nodes
+
+
+@pytest.fixture
+def nodes(shared):
+    with connect(shared, 1) as client:
+        client.ok("FLUSHALL")
+        wait_until(lambda: client.info("used_memory") < SLACK, 10, "the memory is free")
+    configure(shared, "maxmemory", LIMIT, "maxmemory-databases", "")
+    return shared
+
+
+@pytest.fixture
+def client(nodes):
+    with connect(nodes, follower_of(nodes)) as client:
+        yield client
+
+
+def test_no_reserve_without_a_long_queue():
+    # A new node, because a reserve outlasts its queue.
+    with limited_cluster(1) as nodes, connect(nodes, 1) as client:
+        accepted(client, "LPUSH", "short", *range(127))
+        accepted(client, "ZADD", "scores", *(word for number in range(200) for word in (number, number)))
+        for _ in range(200):
+            accepted(client, "XADD", "no-group", "*", "field", "value")
+        fill(client, session, LIMIT)
+        configure(nodes, "maxmemory", LIMIT - SLACK)
+        for words in (session(), push("short"), bookkeeping(), ("LOCK.ACQUIRE", "lock", "owner", "PX", 1000),
+                      ("LMOVE", "short", "active", "RIGHT", "LEFT"), ("EVAL", FETCH, 2, "short", "heartbeat", JOB)):
+            refused(client, *words)
+
+
+@pytest.mark.parametrize("entry", ["leader", "follower", "proxy"])
+def test_each_class_of_writes_has_its_limit(nodes, entry):
+    with contextlib.ExitStack() as stack:
+        if entry == "proxy":
+            port = stack.enter_context(proxies.running(nodes)).port
+        else:
+            port = nodes.nodes[(leader_of(nodes) if entry == "leader" else follower_of(nodes)) - 1]["plain_port"]
+        client, other = stack.enter_context(Client(port)), stack.enter_context(Client(port))
+        count = fill_queue(client)
+        refused(client, *push())
+        accepted(client, *push(f"short:{entry}"))
+        for database in (0, 1, 15):
+            other.ok("SELECT", database)
+            check_others_go_on(other)
+
+        fill(client, session, LIMIT + RESERVE // 2)
+        exceed(client, bookkeeping)
+        refused(client, *session())
+        refused(other, *session())
+        for key in LIBRARY_KEYS:
+            accepted(client, "HSET", key, "field", "value")
+        for key in ("retry", "dead"):
+            accepted(client, "ZADD", key, 1, JOB)
+        assert accepted(client, "EVAL", FETCH, 2, "jobs", "heartbeat", "now") == JOB
+        assert accepted(client, "BRPOPLPUSH", "jobs", "taken", 1) == JOB
+        refused(client, "EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, "cache", JOB)
+
+        fill(client, bookkeeping, LIMIT + RESERVE)
+        client.ask("DEL", "unacked")
+        wait_until(lambda: not is_error(client.ask(*bookkeeping())), 5, "workers have room again")
+        check_drains(client, count - 2)
+
+
+@pytest.mark.parametrize("key", ["rq:queue:default", "huey.redis.jobs"])
+def test_a_library_name_does_not_admit_producers(client, key):
+    fill_queue(client, key)
+    refused(client, "RPUSH", key, JOB)
+
+
+@pytest.mark.parametrize("key", ["schedule", "bull:jobs:delayed", "bull:jobs:prioritized", "rq:scheduled:default", "arq:queue"])
+def test_a_sorted_set_of_jobs_is_a_queue(client, key):
+    def schedule():
+        return "ZADD", key, 1, f"{next(NUMBERS)}{JOB}"
+
+    fill(client, schedule, LIMIT)
+    exceed(client)
+    refused(client, *schedule())
+
+
+def test_a_few_large_jobs_are_a_long_queue(client):
+    accepted(client, "LPUSH", "videos", *[JOB * 16] * 5)
+    fill(client, session, LIMIT + RESERVE // 2)
+    client.ask("DEL", *client.ask("KEYS", "session:*")[:2 * SLACK // len(JOB)])
+    wait_until(lambda: not is_error(client.ask(*session())), 5, "other writes have room again")
+    refused(client, *push("videos"))
+
+
+def test_a_stream_with_a_group_drains(client):
+    add = ("XADD", "events", "*", "job", JOB)
+    client.ok("XGROUP", "CREATE", "events", "workers", 0, "MKSTREAM")
+    count = fill(client, lambda: add, LIMIT)
+    exceed(client)
+    refused(client, *add)
+    fill(client, session, LIMIT + RESERVE // 2)
+    exceed(client, bookkeeping)
+    accepted(client, "XGROUP", "CREATE", "events", "late", 0)
+    entries = accepted(client, "XREADGROUP", "GROUP", "late", "me", "STREAMS", "events", ">")[0][1]
+    assert accepted(client, "XACK", "events", "late", *(entry[0] for entry in entries)) == count
+
+
+def test_a_queue_counts_while_it_is_short_and_after_it_is_empty():
+    with limited_cluster(1) as nodes, connect(nodes, 1) as client:
+        accepted(client, "LPUSH", "jobs", *range(128))
+        fill(client, session, LIMIT + RESERVE // 2)
+        for count in (127, 1):
+            assert len(client.ask("RPOP", "jobs", count)) == count
+            nodes.wait_reported()
+            exceed(client, bookkeeping)
+
+
+def test_a_transaction_is_judged_at_exec(client):
+    count = fill_queue(client)
+
+    def transaction(*commands):
+        client.ok("MULTI")
+        assert [client.ask(*words) for words in commands] == ["QUEUED"] * len(commands)
+        return client.ask("EXEC")
+
+    reply = transaction(("HSET", "rq:job:1", "data", JOB), push())
+    assert str(reply).startswith("-EXECABORT") and "OOM" in reply, reply
+    assert (client.ask("EXISTS", "rq:job:1"), client.ask("LLEN", "jobs")) == (0, count)
+    assert transaction(session(), ("INCR", "visits")) == ["OK", 1]
+    fill(client, session, LIMIT + RESERVE // 2)
+    exceed(client, bookkeeping)
+    assert transaction(("ZADD", "unacked_index", 1, "tag"), bookkeeping()) == [1, 1]
+
+
+def test_a_script_may_add_only_what_it_removes(nodes, client):
+    count = fill_queue(client)
+    refused(client, "EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB)
+    refused(client, "EVAL", "redis.pcall('LPUSH', KEYS[1], ARGV[1]) return redis.call('SET', KEYS[2], 1)", 2, "jobs", "after", JOB)
+    refused(client, "EVAL", REQUEUE, 1, "jobs", "twice", 2)
+    assert client.ask("EXISTS", "bull:jobs:1", "after") == 0
+    assert client.ask("LRANGE", "jobs", 0, -1) == [JOB] * count
+    accepted(client, "EVAL", REQUEUE, 1, "jobs", "once", 1)
+    assert (client.ask("LLEN", "jobs"), client.ask("LINDEX", "jobs", 0)) == (count, "once")
+    accepted(client, "EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, "cache", JOB)
+    check_replicas_are_equal(nodes)
+
+
+def test_a_scheduler_may_push_what_it_has_just_taken(nodes, client):
+    fill_queue(client)
+    script = "return redis.call('ZREM', KEYS[1], ARGV[1])"
+    for key, words in (("schedule", ["ZREM"]), ("retry", ["EVAL", script, 1]), ("huey.schedule.jobs", ["EVAL", script, 1])):
+        with connect(nodes, follower_of(nodes)) as scheduler:
+            def promote():
+                accepted(client, "ZADD", key, 1, "due")
+                assert accepted(scheduler, *words, key, "due") == 1
+                return not is_error(scheduler.ask("LPUSH", "jobs", "due"))
+
+            # Repeated, in case the machine stalls between the two requests.
+            wait_until(promote, 2, f"a job of {key} is pushed")
+            refused(client, *push())
+            if key == "schedule":
+                wait_until(lambda: str(scheduler.ask("LPUSH", "jobs", "late")).startswith("-OOM"), 3, "the exemption ends")
+
+
+def test_a_quota_has_a_reserve(nodes, client):
+    gauge = "martlet_database_memory"
+    configure(nodes, "maxmemory", 16 * LIMIT, "maxmemory-databases", f"0:noeviction:{LIMIT}")
+    count = fill_queue(client, gauge=gauge)
+    refused(client, *push())
+    refused(client, "EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB)
+    check_others_go_on(client)
+    fill(client, session, LIMIT + RESERVE // 2, gauge)
+    exceed(client, bookkeeping)
+    check_drains(client, count)
+
+
+def test_the_reserve_survives_a_failover_and_a_restart():
+    with limited_cluster() as nodes:
+        leader, follower = leader_of(nodes), follower_of(nodes)
+
+        def check(client):
+            # A restarted node may have to report its reserve first.
+            wait_until(lambda: not is_error(client.ask(*session())), 10, "other writes are admitted")
+            check_others_go_on(client)
+            refused(client, *push())
+            refused(client, "EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB)
+            assert accepted(client, "EVAL", FETCH, 2, "jobs", "heartbeat", JOB) == JOB
+            assert client.ask("EXISTS", "bull:jobs:1") == 0
+
+        with connect(nodes, follower) as client:
+            count = fill_queue(client)
+            check(client)
+            nodes.kill(leader)
+            check(client)
+        for number in {1, 2, 3} - {leader}:
+            nodes.kill(number)
+        nodes.start()
+        nodes.wait_ready()
+        nodes.wait_reported()
+        with connect(nodes, follower) as client:
+            check(client)
+            check_drains(client, count - 3)
+        check_replicas_are_equal(nodes)
+
+
+def test_spread_keys_share_the_reserve():
+    with limited_cluster() as nodes, connect(nodes, follower_of(nodes)) as client:
+        spread(nodes, *(word for prefix in ("jobs", "session:", "lock:", "limit:") for word in ("--add", prefix)))
+        count = fill_queue(client)
+        refused(client, *push())
+        check_others_go_on(client)
+        # These keys are in different shards, so the home shard borrows the queue.
+        refused(client, "EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB)
+        assert client.ask("EXISTS", "bull:jobs:1") == 0
+        assert accepted(client, "EVAL", FETCH, 2, "jobs", "heartbeat", "now") == JOB
+        check_drains(client, count - 1)
+        check_replicas_are_equal(nodes)
