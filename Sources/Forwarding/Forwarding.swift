@@ -295,7 +295,7 @@ package struct Forwarding: ~Copyable {
                 var reader = ByteReader(frame.body, in: bytes)
                 positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
             case .batchReply(_, let bytes): batchReplies.append(bytes)
-            case .request, .part, .closed, .unblock, .wishes, .keepalive, .settle, .batch:
+            case .request, .part, .closed, .unblock, .wishes, .keepalive, .hold, .settle, .batch:
                 services.statistics.badFrames += 1
             }
         }
@@ -327,6 +327,7 @@ package struct Forwarding: ~Copyable {
             clients[session].channels[channel].partialReply = []
             if after > 0 {
                 clients[session].channels[channel].partialReply.reserveCapacity(bytes.count + after)
+                services.connections.noteArriving(byteCount: bytes.count + after, for: session)
             }
         }
         // A chunk before this one is lost.
@@ -338,6 +339,12 @@ package struct Forwarding: ~Copyable {
         guard after == 0 else { return }
         var partial: [UInt8] = []
         swap(&partial, &clients[session].channels[channel].partialReply)
+        let arrivedByteCount = partial.count
+        defer {
+            if before > 0 {
+                services.connections.noteArriving(byteCount: -arrivedByteCount, for: session)
+            }
+        }
         let reply = services.connections.beginReply(
             ticket(for: record, of: session, services),
             byteCount: partial.count)

@@ -418,12 +418,24 @@ package struct IncomingChannels: ~Copyable {
         if channels[session]?.requests.isEmpty ?? true
             || services.connections[session].waitingPlace != nil
             || services.connections.clusterPause.isActive
+            || services.connections[session].waitReason == .replyMemory
+                && onlyReads(session, services)
         {
             close(session, using: &services)
         } else {
             channels[session]?.isAbandoned = true
             services.connections.cancelWait(of: session, before: .max)
         }
+    }
+
+    private func onlyReads(_ session: SessionIndex, _ services: borrowing LoopServices) -> Bool {
+        var frame = RequestFrame()
+        for request in channels[session]?.requests ?? [] {
+            guard let row = services.executor.parseKept(request.bytes.span, into: &frame),
+                case .read = services.executor.table.rows[row].kind(onOneShard: true)
+            else { return false }
+        }
+        return true
     }
 
     private mutating func close(_ session: SessionIndex, using services: inout LoopServices) {

@@ -58,6 +58,7 @@ package struct Keyspace: ~Copyable {
     /// `nil` without search indexes and aliases.
     var indexes: IndexCatalog?
     let outlines = OutlineCache()
+    var knownQueues = KnownQueues()
     /// Entries of another era have yet to be written by the snapshot under way. Without a snapshot all
     /// entries are of this era.
     var era: UInt32 = 0
@@ -343,6 +344,7 @@ package struct Keyspace: ~Copyable {
         countIfTimed(entry, by: difference)
         countIfKept(entry, by: difference)
         if entry.type == .sharding { shardedStreamCount += difference }
+        if entry.type != .string, difference > 0 { noteIfLongQueue(entry) }
         if PartitionKey.isOne(entry.key) { partitionCount += difference }
     }
 
@@ -422,7 +424,7 @@ package struct Keyspace: ~Copyable {
         era = other.era
         swap(&keyCount, &other.keyCount)
         (leaseCount, timedCount) = (other.leaseCount, other.timedCount)
-        (kept, captures) = (other.kept, other.captures)
+        (kept, captures, knownQueues) = (other.kept, other.captures, other.knownQueues)
         partitionCount = other.partitionCount
         shardedStreamCount = other.shardedStreamCount
         swap(&byteCount, &other.byteCount)

@@ -137,6 +137,10 @@ package enum ApplyLevel {
     package static let streamReadsAlone: UInt16 = 16
     /// Fencing tokens skip ahead in a forced recovery, and a script's `TIME` travels with spread keys.
     package static let risingValues: UInt16 = 16
+    /// Writes other than a long queue's producers may use a reserve above the memory limit.
+    package static let queueReserve: UInt16 = 16
+    /// A node whose clients' buffers are full asks leaders to hold large replies.
+    package static let heldReplies: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

@@ -1,3 +1,4 @@
+import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
@@ -14,8 +15,8 @@ package struct LongRequest: Sendable {
     package let tag: RequestTag
     /// See ``Batch/growth``.
     package let growth: Int
-    /// Whether memory was full when it came.
-    let isMemoryFull: Bool
+    /// The memory that was left when it came.
+    let memory: ScriptTerms.Memory
     /// The term in which its parts were sent: the first entry of another one removes them.
     package var term = Term.zero
     var sentByteCount = 0
@@ -78,7 +79,7 @@ extension Replicas {
         _ request: LongRequest, on shard: ShardIndex, using services: inout LoopServices
     ) {
         let operation = request.operation
-        appendScriptTerms(isMemoryFull: request.isMemoryFull, to: shard, using: &services)
+        appendScriptTerms(memory: request.memory, to: shard, using: &services)
         if request.tag.isSet {
             if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
             shards[shard].append(Span(), at: operation.location, kind: .joined, tag: request.tag)

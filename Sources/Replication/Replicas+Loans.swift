@@ -167,7 +167,7 @@ extension Replicas {
             shareScriptHeadroom(now: now, using: &services)
             let offer = ScriptGrant(
                 index: request.index, memoryLimit: scriptHeadroom.limit(beside: []),
-                freeByteCount: memory.obtainable)
+                freeByteCount: max(memory.obtainable, memory.reserveRoom.forWorkers))
             perform(
                 .send(MemoryNotice(.offer(offer), of: group), to: request.leader), now: now,
                 using: &services)

@@ -25,6 +25,13 @@ extension Replicas {
         {
             return .wait(.longRequest(group))
         }
+        if services.connections.probesReplies, !services.executor.table.isOfPartitions(row),
+            services.holdsLargeReplies(to: requester.session),
+            let disposition = readIfSmall(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        {
+            return disposition
+        }
         if isBehindOwnWrite(requester.session, shard, services) {
             // That may be a postponed read. The reads that still wait for their round must take their places in the log first.
             if services.connections[requester.session].roundReadCount > 0 {
@@ -58,6 +65,42 @@ extension Replicas {
             request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
     }
 
+    /// Runs a read while large replies must wait. Only running it reveals its size.
+    ///
+    /// - Returns: `nil` if it needs the usual way, because it has no lease, blocks or meets a deadline.
+    @inline(never)
+    private mutating func readIfSmall(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        let session = requester.session
+        guard now.boot < shards[shard].view.readableUntil,
+            services.connections[session].roundReadCount == 0
+        else { return nil }
+        // A read that is bound to a position in the log could no longer wait.
+        if isBehindOwnWrite(session, shard, services) {
+            return .wait(.backlog(shards[shard].group))
+        }
+        var context = services.executor.readContext(
+            at: location, index: shards[shard].appliedIndex,
+            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+        context.mayWait = true
+        let reply = services.connections.beginReply(to: requester)
+        shards[shard].withMachine { services.read(row, request, on: $0, &context, for: session) }
+        let isLarge =
+            context.report.isSuspended
+            || services.connections.writer.replyByteCount > ClientBudget.smallByteCount
+        guard !isLarge, context.report.wait == nil, !context.report.sawUncertainDeadline else {
+            services.executor.dropContinuation()
+            services.connections.postpone(reply, of: session)
+            return isLarge ? .wait(.replyMemory) : nil
+        }
+        services.countLookups(context)
+        services.statistics.leaseReads += 1
+        services.endReply(reply)
+        return .executed
+    }
+
     /// Whether ``read(_:_:at:on:for:now:using:)`` would serve any key of the shard at once.
     @inline(__always)
     package mutating func servesAtOnce(
@@ -66,6 +109,7 @@ extension Replicas {
     ) -> Bool {
         servesByLease(shard, now: now) && !isBehindOwnWrite(session, shard, services)
             && services.connections[session].roundReadCount == 0
+            && !services.connections.probesReplies
     }
 
     /// The same for a client that has no request in progress.

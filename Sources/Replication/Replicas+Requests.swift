@@ -214,7 +214,7 @@ extension Replicas {
             return waitForMemory(requester, now: now, using: &services)
         }
         let byteCount = request.bytes.count + growth
-        var isMemoryFull = terms.isMemoryFull
+        var memoryTerm: ScriptTerms.Memory = terms.isMemoryFull ? .full : .available
         if byteCount >= view.certainRoom - memory.awaitedGrowth {
             let isExempt =
                 growth == 0
@@ -225,16 +225,23 @@ extension Replicas {
                 isExempt
                 ? nil
                 : services.executor.memoryError(row, request) ?? (addsEvents ? .outOfMemory : nil)
-            let room =
+            var room =
                 error == nil && !services.executor.table.rows[row].mayRunScript
                 ? Room.there
                 : room(
                     for: byteCount, growth: growth, in: location.database, of: shard, now: now,
                     using: services)
+            if room == .lacking || room == .overQuota, memoryTerm == .available,
+                let reserve = roomInReserve(
+                    for: request, row, byteCount: byteCount, growth: growth, in: location.database,
+                    of: shard, session: requester.session, now: now, using: &services)
+            {
+                (room, memoryTerm) = reserve
+            }
             if room == .coming, !view.lacksRoom {
                 return waitForMemory(requester, now: now, using: &services)
             }
-            if room != .there { isMemoryFull = true }
+            if room != .there { memoryTerm = .full }
             if room == .lacking || room == .overQuota, let error {
                 // It may be done already. Then its replies are kept, and can be looked up soon.
                 if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
@@ -248,6 +255,13 @@ extension Replicas {
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
         if estimate.countsSubscribers, !prepareToPublish(to: shard, now: now, using: &services) {
             return .wait(.backlog(group))
+        }
+        if services.executor.table.rows[row].alwaysBlocks {
+            services.connections[requester.session].requeueCredit.notePop()
+        } else if shards[shard].local.memory.hasBacklog,
+            services.executor.takesScheduledJobs(row, request)
+        {
+            services.connections[requester.session].requeueCredit.noteScheduledJobs(now: now.boot)
         }
         if !services.executor.table.isTransaction(row) {
             prefetchKey(of: request, at: location, services)
@@ -263,17 +277,17 @@ extension Replicas {
                     bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
                     operation: operation,
                     tag: services.connections[requester.session].tag(of: operation.ticket.sequence),
-                    growth: growth, isMemoryFull: isMemoryFull), on: shard,
+                    growth: growth, memory: memoryTerm), on: shard,
                 fault: services.settings.fault)
             return .accepted
         }
         if services.executor.table.rows[row].mayGrow && services.executor.table.rows[row].isBudgeted
-            || addsEvents && estimate.scriptByteCount > 0, !isMemoryFull
+            || addsEvents && estimate.scriptByteCount > 0, memoryTerm != .full
         {
             reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
         }
         if services.executor.table.rows[row].mayRunScript {
-            appendScriptTerms(isMemoryFull: isMemoryFull, to: shard, using: &services)
+            appendScriptTerms(memory: memoryTerm, to: shard, using: &services)
         }
         append(
             request.bytes, at: location, kind: terms.kind, to: shard, operation, using: &services)
@@ -364,12 +378,12 @@ extension Replicas {
 
     /// Tells the replicas what the next write's scripts go by, unless the open batch has said that.
     mutating func appendScriptTerms(
-        isMemoryFull: Bool, to shard: ShardIndex, using services: inout LoopServices
+        memory: ScriptTerms.Memory, to shard: ShardIndex, using services: inout LoopServices
     ) {
         let level = shards[shard].level
         if level >= ApplyLevel.scriptClock { appendScriptTime(to: shard, using: &services) }
         var terms = services.executor.scriptTerms
-        terms.isMemoryFull = isMemoryFull
+        terms.memory = memory
         if writeGate.followerCount > 0, level >= ApplyLevel.clusterWideControls {
             terms.lacksReplicas = lacksReplicas(shard, now: services.executor.present)
         }

@@ -30,14 +30,16 @@ extension LoopShell {
     }
 
     /// Takes over a client's socket.
+    @discardableResult
     func serve(
         _ descriptor: Int32, _ kind: ListenerKind, _ place: ConnectionPlaces.Place, now: Moment
-    ) {
+    ) -> ConnectionID? {
         guard let connection = try? TCPConnection(loop: loop, descriptor: descriptor) else {
-            return
+            return nil
         }
         guard !isDisconnecting, var remote = connection.lastRemoteAddress else {
-            return connection.close()
+            connection.close()
+            return nil
         }
         // The client of a Unix socket has no address. Redis shows the socket's path instead.
         let socketPath = remote.host.isEmpty ? context.configuration.settings.unixSocketPath : nil
@@ -46,6 +48,7 @@ extension LoopShell {
         connection.onEstablished = { [unowned self] in core.clientSpeaksTLS(id) }
         if socketPath == nil { connection.offerTLS { [unowned self] in tlsOffer } }
         register(connection, as: id, from: remote, on: kind, place)
+        return id
     }
 
     func migrateClients(now: Moment) {

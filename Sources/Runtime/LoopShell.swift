@@ -58,6 +58,8 @@ final class LoopShell {
     var starts = StartHistory()
     private var failures = FailureLog()
     private var nextLoop = 0
+    /// Connections beyond `maxclients`, on loop 0.
+    private let spareClients = ConnectionPlaces()
     /// What the limit of file descriptors was last raised to, on loop 0.
     private var descriptorCount = 0
 
@@ -312,10 +314,10 @@ final class LoopShell {
         guard !isStopping, disconnectingSince == nil else { return }
         let mail: ShellMail
         if let kind {
-            if let refusal = core.refusalOfClient(besides: context.clients.takenCount) {
-                return socket.refuse(refusal)
-            }
             allowDescriptors()
+            guard core.hasPlaceForClient(besides: context.clients.takenCount) else {
+                return acceptSpare(socket, kind)
+            }
             mail = .client(descriptor: socket.release(), kind, context.clients.take())
         } else {
             // The other node tries again.
@@ -328,6 +330,20 @@ final class LoopShell {
         let target = loop ?? nextLoop
         if loop == nil { nextLoop = (nextLoop + 1) % context.loopCount }
         if target == index { received([mail]) } else { mailboxes[target].post(mail) }
+    }
+
+    private func acceptSpare(_ socket: consuming AcceptedSocket, _ kind: ListenerKind) {
+        // One more than the places, for the connection that is about to displace another.
+        if spareClients.takenCount > DescriptorPlan.spareClientCount,
+            let refusal = core.refusalOfClient(besides: .max)
+        {
+            return socket.refuse(refusal)
+        }
+        let now = eventTime()
+        guard let id = serve(socket.release(), kind, spareClients.take(), now: now) else { return }
+        core.clientIsSpare(id)
+        // The displaced connection must be closed before the next one is accepted.
+        for effect in core.takeEffects() { carryOut(effect, now: now) }
     }
 
     /// Called when nothing can be accepted for the moment, on loop 0.

@@ -125,8 +125,7 @@ struct MetadataReconciler {
                 let fallback =
                     parameter.setting?((settings.limits, settings.cluster.growth))
                     ?? parameter.standard
-                let key =
-                    name == ParameterTable.minReplicas.name ? ParameterTable.minReplicasKey : name
+                let key = parameter.storedName
                 return (ParameterValue(key, declared.parameters[name] ?? fallback), fallback)
             })
     }

@@ -28,6 +28,23 @@ extension StateMachine {
         heldDatabases.reduce(keyspace.garbageByteCount) { $0 + $1.keyspace.garbageByteCount }
     }
 
+    /// Whether a database may have a backlog. It is exact after ``longestQueue()``.
+    package var hasBacklog: Bool {
+        keyspace.hasBacklog || heldDatabases.contains { $0.keyspace.hasBacklog }
+    }
+
+    /// See ``Keyspace/longestQueue()``.
+    package func longestQueue() -> (database: DatabaseID, queue: LongQueue)? {
+        var longest: (database: DatabaseID, queue: LongQueue)?
+        for database in DatabaseID.all {
+            withKeyspace(of: database) { keyspace in
+                guard keyspace.hasBacklog, let queue = keyspace.longestQueue() else { return }
+                if queue.count > longest?.queue.count ?? 0 { longest = (database, queue) }
+            }
+        }
+        return longest
+    }
+
     package var garbageCount: Int {
         numberedDatabases.reduce(keyspace.garbageCount) { $0 + $1.keyspace.garbageCount }
     }

@@ -15,8 +15,6 @@ enum ParameterDocuments {
         for reason in Parameter.Reason.allCases {
             text += "\n## \(reason.heading)\n" + table { $0.effect == .ignored(reason) }
         }
-        text += "\n## Refused, except for the default and the present value\n"
-        text += table { if case .unsupported = $0.effect { true } else { false } }
         return text + "\n## Read-only\n" + table { !$0.isStored && $0.effect != .ofNode }
     }
 
@@ -49,7 +47,7 @@ extension ParameterKind {
         case .yesNo: "yes or no"
         case .integer(let range): "an integer, \(Self.bounds(range))"
         case .memory(let range): "bytes, \(Self.bounds(range))"
-        case .memoryOrPercent: "bytes, or a percentage"
+        case .memoryOrPercent: "bytes, a percentage, or auto"
         case .choice(let words): words.joined(separator: ", ")
         case .text: "text"
         case .version: "major.minor.patch"

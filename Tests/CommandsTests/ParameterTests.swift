@@ -25,6 +25,8 @@ import Testing
         expectNil(ParameterTable.nameToRestore("maxmemory-clients"))
         expect(
             ParameterTable.nameToRestore("enforced-min-replicas"), equals: "min-replicas-to-write")
+        expect(
+            ParameterTable.nameToRestore("enforced-maxmemory-clients"), equals: "maxmemory-clients")
         expect(ParameterTable.nameToRestore("timeout"), equals: "timeout")
     }
 

@@ -224,9 +224,8 @@ def test_acl_log_counts_every_failed_login(ports, connect, source):
     wait_until(lambda: [entry[:6] for entry in admin.ask("ACL", "LOG")] == expected, 5, lambda: admin.ask("ACL", "LOG"))
 
 
-def test_parameters_are_written_back_or_refused_with_an_alternative(ports, connect):
+def test_parameters_can_be_written_back(ports, connect):
     admin = connect(ports[FOLLOWER])
-    assert "client-output-buffer-limit" in admin.ask("CONFIG", "SET", "maxmemory-clients", "5%")
     for name in ("maxmemory-clients", "min-replicas-to-write", "min-slaves-max-lag"):
         admin.ok("CONFIG", "SET", *admin.ask("CONFIG", "GET", name))
 

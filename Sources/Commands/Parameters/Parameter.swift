@@ -10,8 +10,6 @@ package struct Parameter: Sendable {
         case ofNode
         /// It is stored for the whole cluster and ignored, which is safe for this reason.
         case ignored(Reason)
-        /// It has no effect although its sender would rely on one, so only its default and its present value are accepted.
-        case unsupported(alternative: String)
         /// It says what is so on the node that is asked, and can't be set: `refusal` says so.
         case fixed(refusal: String)
         /// It says what is so, and can be set to that only: Redis could change it while it runs.
@@ -66,8 +64,17 @@ package struct Parameter: Sendable {
     /// Whether `CONFIG SET` stores it in the cluster metadata.
     package var isStored: Bool {
         switch effect {
-        case .works, .ignored, .unsupported: true
+        case .works, .ignored: true
         case .ofNode, .fixed, .settled: false
+        }
+    }
+
+    /// Its name in the metadata and in backups. Where older releases stored and ignored it under its own name, such a value stays ignored.
+    package var storedName: String {
+        switch name {
+        case "min-replicas-to-write": ParameterTable.minReplicasKey
+        case "maxmemory-clients": "enforced-maxmemory-clients"
+        default: name
         }
     }
 

@@ -6,7 +6,7 @@ package enum ParameterKind: Sendable {
     case integer(ClosedRange<Int64>)
     /// Bytes, with or without a unit.
     case memory(ClosedRange<UInt64>)
-    /// The same, or a percentage of `maxmemory`.
+    /// The same, a percentage of `maxmemory`, or `auto`.
     case memoryOrPercent
     case choice([String])
     case text
@@ -126,6 +126,7 @@ package enum ParameterKind: Sendable {
 
     private func memoryOrPercent(_ text: String) throws(ParameterError) -> String {
         let refusal = "argument must be a memory or percent value"
+        if text.lowercased() == "auto" { return "auto" }
         guard text.hasSuffix("%") else { return "\(try memory(text, refusal))" }
         guard let percent = [UInt8](text.dropLast().utf8).span.decimalInteger(), percent >= 0
         else { throw ParameterError(refusal) }

@@ -25,9 +25,8 @@ package enum ParameterTable {
 
     /// The name for `CONFIG SET` of a value in a backup; `nil` if the backup's cluster has ignored it, and this release would not.
     package static func nameToRestore(_ stored: String) -> String? {
-        if stored == minReplicasKey { return minReplicas.name }
-        if case .unsupported? = find(stored)?.effect { return nil }
-        return stored == minReplicas.name ? nil : stored
+        if let parameter = all.first(where: { $0.storedName == stored }) { return parameter.name }
+        return all.contains { $0.name == stored } ? nil : stored
     }
 
     private static let allNames = all.flatMap { [$0.name] + ($0.alias.map { [$0] } ?? []) }.sorted()
@@ -168,9 +167,10 @@ package enum ParameterTable {
         Parameter("maxmemory-samples", .integer(1...Int64(Int32.max)), "5", .ignored(.tuning)),
         Parameter("maxmemory-eviction-tenacity", .integer(0...100), "10", .ignored(.tuning)),
         Parameter(
-            "maxmemory-clients", .memoryOrPercent, "0",
-            .unsupported(alternative: "client-output-buffer-limit and client-query-buffer-limit"),
-            note: "Use `client-output-buffer-limit` and `client-query-buffer-limit`."),
+            "maxmemory-clients", .memoryOrPercent, "auto", .works,
+            note:
+                "Budget for the buffers of all clients of a node or proxy; 0: none. `auto` is 10% of `maxmemory`, at "
+                + "least 64 MiB, beside the largest request and reply."),
         Parameter("lfu-log-factor", .integer(count), "10", .ignored(.tuning)),
         Parameter("lfu-decay-time", .integer(count), "1", .ignored(.tuning)),
         Parameter("lazyfree-lazy-eviction", .yesNo, "no", .ignored(.tuning)),
@@ -270,8 +270,7 @@ package enum ParameterTable {
             "A shard's leader refuses writes with `-NOREPLICAS` while fewer followers are reachable and healthy; 0: a quorum "
             + "suffices. A script counts as a write unless it declares `no-writes` or runs as `EVAL_RO` or `FCALL_RO`."
     )
-    /// The name of ``minReplicas`` in the metadata and in backups. Releases before 0.4.0 stored it under its own name and ignored it,
-    /// so a value of that name stays ignored.
+    /// The ``Parameter/storedName`` of ``minReplicas``.
     package static let minReplicasKey = "enforced-min-replicas"
 
     package static let leaderZones = Parameter(

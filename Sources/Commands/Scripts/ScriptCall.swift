@@ -69,10 +69,13 @@ package struct ScriptCall {
         if asRead, !flags.contains(.noWrites) {
             throw CommandError("ERR Can not execute a script with write flag using *_ro command.")
         }
-        if context.scriptTerms.isMemoryFull, flags.isDisjoint(with: [.noWrites, .allowOOM]) {
-            throw .outOfMemory
-        }
+        if context.scriptTerms.memory == .full, declaresNeedOfMemory { throw .outOfMemory }
         return false
+    }
+
+    /// Whether its flags make it need memory from its start, instead of from its first write.
+    package var declaresNeedOfMemory: Bool {
+        flags.contains(.areDeclared) && flags.isDisjoint(with: [.noWrites, .allowOOM])
     }
 }
 

@@ -13,14 +13,34 @@ package struct ScriptTerms: Equatable, Sendable {
     /// In units: each is an instruction of Lua's machine, or takes as long.
     package var workLimit: UInt32
     private var memoryMebibytes = UInt16(leastMemoryLimit >> 20)
-    /// Bit 0: ``isMemoryFull``; bit 1: ``lacksReplicas``.
+    /// Bits 0, 2 and 3: ``memory``; bit 1: ``lacksReplicas``.
     private var flags: UInt8 = 0
     /// 0 for no ``allowance``.
     private var allowanceExponent: UInt8 = 0
 
+    /// Which scripts may store data. The reserve's cases are from ``ApplyLevel/queueReserve`` on.
+    package enum Memory: UInt8, Sendable {
+        case available = 0
+        case full = 1
+        /// All but the producers of a long queue.
+        case reserve = 5
+        /// Only those that take an element.
+        case workersReserve = 13
+
+        fileprivate static let mask: UInt8 = 13
+
+        package var isReserve: Bool { self == .reserve || self == .workersReserve }
+    }
+
+    package var memory: Memory {
+        get { Memory(rawValue: flags & Memory.mask) ?? .full }
+        set { flags = flags & ~Memory.mask | newValue.rawValue }
+    }
+
+    /// Whether the limit is reached. Setting it withdraws the reserve.
     package var isMemoryFull: Bool {
         get { flags & 1 != 0 }
-        set { flags = flags & ~1 | (newValue ? 1 : 0) }
+        set { memory = newValue ? .full : .available }
     }
 
     /// Whether `min-replicas-to-write` refuses the scripts' writes, from ``ApplyLevel/clusterWideControls`` on.

@@ -167,6 +167,12 @@ extension Keyspace {
         } else {
             change(entry) { $0.insert(order, element, at: position) }
         }
+        // Smaller elements can't make a queue long by their bytes.
+        if Elements(entry).count % LongQueue.leastCount == 0
+            || element.count >= LongQueue.leastByteCount / LongQueue.leastCount
+        {
+            noteIfLongQueue(entry)
+        }
         refresh(&place, entry: entry)
     }
 

@@ -34,6 +34,9 @@ extension Keyspace {
                     || entry.expiryIndex == Entry.notInHeap && entry.isListed
                 {
                     expiries.update(entry, hash: entry.hash(secret: hashSecret))
+                    noteIfLongQueue(entry)
+                } else if (before &+ growth) >> 12 > before >> 12 {
+                    noteIfLongQueue(entry)
                 }
                 if entry.stream.mayHaveLooseParts { buryLooseParts(of: entry) }
             }

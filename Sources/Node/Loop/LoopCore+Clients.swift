@@ -26,6 +26,11 @@ extension LoopCore {
         return services.connections.id(of: index)
     }
 
+    /// The client that has just connected is beyond `maxclients`.
+    package mutating func clientIsSpare(_ id: ConnectionID) {
+        if let index = services.connections.session(id) { spareClients.add(index, &services) }
+    }
+
     /// A client has completed a handshake of TLS.
     package mutating func clientSpeaksTLS(_ id: ConnectionID) {
         guard let index = services.connections.session(id) else { return }
@@ -143,7 +148,9 @@ extension LoopCore {
 
     mutating func considerMigration(of index: SessionIndex, now: Moment) {
         // Logins are checked again once the users are current, which would miss a client between two loops.
-        guard case .current = access.knowledge else { return }
+        guard case .current = access.knowledge,
+            spareClients.isEmpty || services.connections[index].client?.isSpare != true
+        else { return }
         migrator.noteRead(of: index, subscribers, now: now, using: &services)
     }
 
@@ -485,14 +492,17 @@ extension LoopCore {
     /// How many file descriptors the process needs for that many clients and for itself.
     package var neededDescriptorCount: Int { services.clientLimit + descriptorPlan.reservedCount }
 
-    /// Decides whether one more client may connect. The first loop accepts all of them, and decides.
+    /// Whether a client that joins `count` others is within `maxclients`.
+    package func hasPlaceForClient(besides count: Int) -> Bool { count < services.clientLimit }
+
+    /// Decides whether one more client may connect without a spare place. The first loop accepts all of them, and decides.
     ///
     /// - Parameter count: How many the node has, over all its loops.
     /// - Returns: What the client is told before its connection is closed; `nil` when it may stay.
     package mutating func refusalOfClient(besides count: Int) -> String? {
-        guard count >= services.clientLimit else { return nil }
+        guard !hasPlaceForClient(besides: count) else { return nil }
         services.statistics.refusedConnections += 1
-        return "-ERR max number of clients reached\r\n"
+        return "-\(SpareClients.refusal.text)\r\n"
     }
 
     /// Logs how many clients can connect, if that is fewer than the operator has set; once for each number.
@@ -565,9 +575,11 @@ extension LoopCore {
             } ?? true
         case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
+        case .replyMemory: !services.isTurnSpent && !services.holdsLargeReplies(to: index)
         case .turn: !services.isTurnSpent
         case .migration: !migrator.holds(index)
-        case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause:
+        case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause,
+            .requestMemory:
             services.connections.isOver(reason, for: index, now: now)
         }
     }

@@ -134,6 +134,13 @@ extension LoopCore {
                     ForwardFrame.appendKeepalive(
                         isNewLink: isNewLink, to: &elsewhere[loop, default: header])
                 }
+            case .hold(let isHeld):
+                services.outbox.replyHolds.receive(isHeld: isHeld, from: origin, now: now.boot)
+                services.connections.probesReplies = true
+                for loop in 0..<services.settings.loopCount
+                where loop != services.settings.loopIndex && !isRelayed {
+                    ForwardFrame.append(hold: isHeld, to: &elsewhere[loop, default: header])
+                }
             case .wishes(let place):
                 let chunk = place.chunk(in: frame.body)
                 let loop = services.cluster.loop(of: chunk.group)

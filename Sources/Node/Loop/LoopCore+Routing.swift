@@ -399,6 +399,7 @@ extension LoopCore {
         // A leader elsewhere may not have heard yet that this node's memory is full. Only the leader knows whether a
         // transaction with `ONCE` was done before, or whether a move, a `STREAM.SET` or a delivery of events needs memory here.
         if request.bytes.count >= replicas.memory.obtainable, isWrite, requester.sequence == nil,
+            request.bytes.count >= replicas.memory.reserveRoom.forWorkers,
             services.cluster.isReplicatedHere(group),
             !services.executor.beginsWithOnce(row, request),
             services.executor.table.rows[row].loanStep == nil,
@@ -601,7 +602,7 @@ extension LoopCore {
         if replicas.hasEvents { takeReplicaEvents(now: now) }
         guard case .wait(let reason) = disposition else { return true }
         // The client's own earlier requests, a worker and the leader's backlog may take as long as they like.
-        if reason == .turn || reason == .busy(record.group) || reason == .backlog(record.group) {
+        if [.turn, .replyMemory, .busy(record.group), .backlog(record.group)].contains(reason) {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }
         return false

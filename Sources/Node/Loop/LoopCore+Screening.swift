@@ -13,6 +13,13 @@ extension LoopCore {
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
         let (index, found) = (requester.session, row)
+        if services.connections.hasSpareClients,
+            services.connections[index].client?.isSpare == true,
+            !SpareClients.allows(kind)
+        {
+            SpareClients.turnAway(index, &services)
+            return .refused
+        }
         if services.connections[index].hasSocket,
             access.awaitsUsers(now: now, subscribers, &services)
         {

@@ -47,6 +47,8 @@ package struct LoopCore: ~Copyable {
     var captures = CaptureCoordinator()
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
+    var spareClients = SpareClients()
+    private var clientEvictor = ClientEvictor()
     var migrator: ClientMigrator
     /// Requests that came one by one in this turn.
     var arrivals: [Arrival] = []
@@ -136,6 +138,8 @@ package struct LoopCore: ~Copyable {
         }
         if services.executor.keySampler.isActive { tickKeySampler(now: now.boot) }
         if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
+        clientEvictor.review(now: now.boot, &services)
+        if !spareClients.isEmpty { spareClients.tick(now: now.boot, &services) }
         dropStalledClients(now: now)
         dropIdleClients(now: now)
         scriptSeeds.tick(now: now.boot)
@@ -154,7 +158,8 @@ package struct LoopCore: ~Copyable {
         }
         incoming.report(
             busy: busy + announcements.delayedGroups + relaying + replicas.shardsBuildingIndexes
-                + replicas.pausedShards(areDrained: false),
+                + replicas.pausedShards(areDrained: false)
+                + services.connections.groupsHoldingReplies,
             now: now, using: &services)
         resumeSuspended(now: now)
         reporter.tick(now: now.boot, replicas, &services)
@@ -167,6 +172,9 @@ package struct LoopCore: ~Copyable {
         if replicas.hasFailed { return }
         services.executor.present = now
         replicas.beginTurn()
+        if services.connections.probesReplies || services.connections.budget.isExceeded {
+            clientEvictor.review(now: now.boot, &services)
+        }
         if hasWaitedForTurn { resumeSuspended(now: now) }
         if reloadPrompts.isActive {
             for arrival in arrivals { reloadPrompts.prompt(arrival, now: now.boot, &services) }
@@ -222,6 +230,7 @@ package struct LoopCore: ~Copyable {
         if delegation.pool.hasUnsent { delegation.pool.send(now: now, &services) }
         migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
+        if services.outbox.mayHoldReplies { services.connections.probesReplies = true }
         hasWaitedForTurn = services.isTurnSpent || hasExchanged
         services.endTurn()
         if hasWaitedForTurn || replicas.hasApplyBacklog {

@@ -226,7 +226,8 @@ enum PipelineRuns {
     ) -> Int {
         let database = services.connections[index].database
         let mayForward = services.connections[index].forwardsToPeers
-        guard let first = ahead.peek()?.note, RequestAdmission.allowsRun(index, &services)
+        guard let first = ahead.peek()?.note, RequestAdmission.allowsRun(index, &services),
+            !services.connections.probesReplies
         else { return 0 }
         let hasRules = services.cluster.routesByRules(database)
         let fixedSlot = hasRules ? nil : database.slot

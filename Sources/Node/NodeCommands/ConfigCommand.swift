@@ -135,10 +135,7 @@ struct ConfigCommand {
             }
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
-            if value != present {
-                try checkEffect(parameter, value)
-                try checkNames(parameter, value, present: present, users: users)
-            }
+            if value != present { try checkNames(parameter, value, present: present, users: users) }
             if parameter.effect == .settled {
                 guard value == present else {
                     throw .config(
@@ -152,13 +149,6 @@ struct ConfigCommand {
             }
         }
         return values.map { ParameterValue($0.0, $0.1) }
-    }
-
-    /// Refuses a change that would not do what its sender relies on. Tools can still write back what they have read.
-    private func checkEffect(_ parameter: Parameter, _ value: String) throws(CommandError) {
-        guard case .unsupported(let alternative) = parameter.effect, value != parameter.standard
-        else { return }
-        throw .config(parameter.name, "can't set it, because it has no effect; use \(alternative)")
     }
 
     /// Refuses a new zone or user that doesn't exist, because a typo would silently have no effect.
@@ -197,7 +187,7 @@ struct ConfigCommand {
     /// The name under which the metadata keeps a value. Refuses a `min-replicas-to-write` that an older leader would ignore.
     private func key(toStore value: String, of parameter: Parameter) throws(CommandError) -> String
     {
-        guard parameter.name == ParameterTable.minReplicas.name else { return parameter.name }
+        guard parameter.name == ParameterTable.minReplicas.name else { return parameter.storedName }
         let (key, level) = (ParameterTable.minReplicasKey, ApplyLevel.clusterWideControls)
         if value == parameter.standard {
             return cluster.directory.parameters[key] == nil ? parameter.name : key

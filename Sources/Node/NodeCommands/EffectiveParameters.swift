@@ -29,12 +29,9 @@ struct EffectiveParameters {
     func value(of parameter: Parameter) -> String {
         // As in Redis: the limit that is in force, not the one that was asked for.
         if parameter.name == "maxclients" { return "\(clientLimit)" }
-        if parameter.name == ParameterTable.minReplicas.name {
-            return cluster.directory.parameters[ParameterTable.minReplicasKey] ?? parameter.standard
-        }
         if let value = tls.value(ofParameter: parameter.name) { return value }
         if parameter.isStored,
-            let value = cluster.directory.parameters[parameter.name]
+            let value = cluster.directory.parameters[parameter.storedName]
         {
             if case .eventClasses = parameter.kind { return EventClasses.shown(value) }
             return value
@@ -114,6 +111,8 @@ struct EffectiveParameters {
                     + "\"\(value(ofParameter: "maxmemory-databases"))\"")
         }
         replicas.adopt(memoryLimit: number("maxmemory"), rules)
+        ClientEvictor.adopt(
+            value(ofParameter: "maxmemory-clients"), memoryLimit: number("maxmemory"), &services)
         replicas.watchMemory(now: now, using: &services)
         services.executor.adopt(own)
         return own

@@ -93,7 +93,9 @@ extension LoopCore {
                 }
             } else if command.needsMemory,
                 request.bytes.count
-                    >= replicas.memoryLeft(for: slot, now: now, by: services.cluster)
+                    >= replicas.memoryLeft(for: slot, now: now, by: services.cluster),
+                // Only the whole transaction shows its claim to a reserve.
+                !replicas.mayHaveReserve
             {
                 services.statistics.memoryRefusals += 1
                 return services.refuse(requester, .outOfMemory)

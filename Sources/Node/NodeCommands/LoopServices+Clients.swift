@@ -58,8 +58,8 @@ extension LoopServices {
         case .pause: true
         case .replies:
             connections[index].waitNumber != nil || connections[index].waitsToBeServed
-        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .round, .readIndex,
-            .output, .pendingReplies, .turn, .migration, nil:
+        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .replyMemory,
+            .requestMemory, .round, .readIndex, .output, .pendingReplies, .turn, .migration, nil:
             false
         }
     }

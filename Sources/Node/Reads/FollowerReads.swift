@@ -122,6 +122,7 @@ struct FollowerReads: ~Copyable {
             && !services.connections[index].hasInputEnded
             && !services.connections[index].transaction.isExecuting
             && services.connections.replyWaitReason(of: index) == nil
+            && !services.connections.budget.holdsReplies
     }
 
     /// The slot and length of the first request, if that is a short plain read of one slot of a numbered database.
@@ -409,7 +410,8 @@ struct FollowerReads: ~Copyable {
         guard let shard = replicas.shard(of: location.slot),
             let clock = clock(of: shard, in: location.database, for: requester.session),
             services.executor.table.rows[row].isPlainRead, !location.database.isSharded,
-            services.connections[requester.session].hasNoPendingReplies
+            services.connections[requester.session].hasNoPendingReplies,
+            !services.connections.budget.holdsReplies
         else { return false }
         var reader = PlainReader(for: requester.session, services)
         guard let machine = reader.select(shard, present: clock, replicas) else { return false }

@@ -205,6 +205,8 @@ struct ReadDelegation: ~Copyable {
             && services.cluster.standing == .serves
             && !services.connections.mayBePaused && !services.isCutOff
             && !subscribers.listens(index)
+            && !(services.connections.hasSpareClients
+                && services.connections[index].client?.isSpare == true)
             && !subscribers.monitors.areThere && !services.executor.keySampler.isActive
     }
 

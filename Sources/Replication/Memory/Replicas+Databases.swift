@@ -57,9 +57,10 @@ extension Replicas {
         let (used, borrowed) = (
             machine.memoryByteCount(of: database), machine.borrowedByteCount(of: database)
         )
-        var evictable = (count: 0, byteCount: 0)
+        var (evictable, hasBacklog) = ((count: 0, byteCount: 0), false)
         machine.withKeyspace(of: database) { keyspace in
             keyspace.halfLife = halfLife
+            hasBacklog = keyspace.hasBacklog
             evictable = (
                 keyspace.evictableCount(by: policy), max(0, keyspace.evictableByteCount - borrowed)
             )
@@ -74,6 +75,9 @@ extension Replicas {
         local.memory.databases[valueAt: position].count(
             used: used, evictable: evictable,
             by: policy, burst: memory.node.burst, now: now)
+        let quota = local.memory.databases[valueAt: position].allowance.limit
+        local.memory.databases[valueAt: position].queueReserve.measure(
+            limit: quota, used: used, hasBacklog: hasBacklog, now: now)
     }
 
     /// That is no trouble of the cluster's, so no operator is told.

@@ -47,11 +47,14 @@ extension Replicas {
             if let known = roster.memory(of: index) {
                 memory.own.used += known.used
                 memory.own.evictable += known.evictable
+                if known.hasBacklog { memory.own.hasBacklog = true }
             } else if shards[index].kind == .shard {
                 let (used, evictable) = (memory.own.used, memory.own.evictable)
                 coming += count(index, now: now)
                 let count = TickRoster.MemoryCount(
-                    used: memory.own.used - used, evictable: memory.own.evictable - evictable)
+                    used: memory.own.used - used, evictable: memory.own.evictable - evictable,
+                    hasBacklog: shards[index].local.memory.hasBacklog)
+                if count.hasBacklog { memory.own.hasBacklog = true }
                 roster.note(count, of: index)
             }
         }
@@ -62,6 +65,7 @@ extension Replicas {
                 now: now.boot)
         }
         memory.compareWithLimit()
+        watchReserve(now: now, using: &services)
         let hasChanged = exchange(&memory.leftOfShards, with: memory.left) != memory.left
         // What a shard could evict, and its part of a quota, depend on the free memory.
         if hasChanged, memory.rules.evicts || memory.rules.hasQuota { roster.sweepSoon() }
@@ -118,6 +122,11 @@ extension Replicas {
         let held = machine.memoryByteCount + coming
         memory.own.used += held + garbage + countMissing(index, beyond: held, now: now)
         memory.own.garbage += garbage
+        local.memory.longestQueue = machine.hasBacklog ? machine.longestQueue() : nil
+        // A new replica counts its shard's size before it has the queue.
+        let awaitsData = machine.isLoading || shards[index].appliedIndex == .zero
+        local.memory.hasBacklog =
+            machine.hasBacklog || awaitsData && local.memory.missing.byteCount > 0
         if local.memory.reservations.byteCount > 0 {
             local.memory.reservations.release(
                 through: shards[index].isLeader ? shards[index].resolvedOperation : .max,
@@ -200,8 +209,7 @@ extension Replicas {
         for byteCount: Int, growth: Int, in database: DatabaseID, of index: ShardIndex, now: Moment,
         using services: borrowing LoopServices
     ) -> Room {
-        // A node that has forwarded the write must get its answer before it gives up.
-        let patience = services.settings.unknownMilliseconds * 4 / 5
+        let patience = services.settings.memoryPatienceMilliseconds
         let local = shards[index].local
         let machine = shards[index].ownedMachine
         guard local.memory.hasQuota, let position = local.memory.databases.index(of: database),
@@ -221,7 +229,7 @@ extension Replicas {
         return room
     }
 
-    private func roomOnNodes(
+    func roomOnNodes(
         for byteCount: Int, growth: Int, of index: ShardIndex, patience: Int, now: Moment
     ) -> Room {
         let local = shards[index].local
@@ -396,6 +404,11 @@ extension Replicas {
             services.outbox.log(.info, "memory is no longer nearly full")
         }
     }
+}
+
+extension LoopSettings {
+    /// How long a write may wait for memory. A node that has forwarded it must get its answer before it gives up.
+    var memoryPatienceMilliseconds: Int { unknownMilliseconds * 4 / 5 }
 }
 
 /// How long after a refusal the cluster counts as one that refuses writes: a client may try again every few seconds.

@@ -214,6 +214,7 @@ extension Replicas {
             local.memory.missing.note(leaderByteCount: byteCount, after: applied, now: now.boot)
         case .consent(let consent): evictor.receive(consent, from: node, now: now.boot)
         case .scriptHeadroom(let byteCount): scriptHeadroom.note(byteCount, of: node)
+        case .queueReserve(let room): memory.peerReserves.note(room, of: node, now: now.boot)
         case .reserve, .offer: break
         }
     }

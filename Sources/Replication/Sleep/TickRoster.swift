@@ -11,6 +11,7 @@ package struct TickRoster {
     struct MemoryCount {
         let used: Int
         let evictable: Int
+        let hasBacklog: Bool
     }
 
     /// Figures of a dormant shard that are costly to compute. They are kept until the next sweep.

@@ -38,12 +38,21 @@ package struct Connections: ~Copyable {
     /// Set while the node is cut off from its cluster.
     package var isolation: Isolation? { didSet { noteScreening() } }
     private var replicaPortClientCount = 0 { didSet { noteScreening() } }
+    /// Whether a client has connected beyond `maxclients`.
+    package var hasSpareClients = false { didSet { noteScreening() } }
     /// Whether one of these concerns requests: looked at with each one.
     package private(set) var needsScreening = false
     /// Parameters that `CONFIG SET` changes.
     package var requestLimits: RequestLimits
     package var queryBufferByteCount: Int
     package var replyLimits = OutputLimits()
+    package var budget = ClientBudget()
+    /// The time of the budget's last review.
+    var budgetTime = Instant.zero
+    /// Unread output at which a client's requests wait. It is lower while the budget holds replies.
+    var outputPauseByteCount: Int
+    /// Whether some large replies must wait, so that reads take the general path.
+    package var probesReplies = false
     /// `failover-errors close`.
     package var closesOnFailover = false
     /// Whether any client may allow stale reads. It stays set, so that no write goes unnoticed afterwards.
@@ -60,10 +69,14 @@ package struct Connections: ~Copyable {
         requestLimits = settings.limits.requests
         queryBufferByteCount = settings.limits.queryBufferByteCount
         writer.byteLimit = settings.replyByteCount
+        outputPauseByteCount = settings.limits.outputPauseByteCount
     }
 
+    var usualPauseByteCount: Int { settings.limits.outputPauseByteCount }
+
     private mutating func noteScreening() {
-        needsScreening = hasListeners || hasRestrictions || mayBePaused || mayActAsReplica
+        needsScreening =
+            hasListeners || hasRestrictions || mayBePaused || mayActAsReplica || hasSpareClients
     }
 
     /// Whether any client is told another role than `master`.
@@ -116,6 +129,7 @@ package struct Connections: ~Copyable {
         cancelWait(of: index, before: .max)
         sessions[index].blocking.end()
         sessions[index].transaction = Transaction()
+        if sessions[index].isBudgeted { recount(index) }
         freeSessions.append(index)
     }
 
@@ -200,6 +214,11 @@ package struct Connections: ~Copyable {
     /// that has sent too much.
     package mutating func limitInput(of index: SessionIndex, into outbox: inout Outbox) {
         guard sessions[index].isOpen, !sessions[index].isClosing else { return }
+        if sessions[index].input.count > ClientBudget.smallByteCount
+            || sessions[index].transaction.isOpen
+        {
+            budgetInput(of: index)
+        }
         if sessions[index].input.count > queryBufferByteCount {
             outbox.log(.warning, "closing a client whose query buffer is full")
             close(index, into: &outbox)
@@ -216,9 +235,25 @@ package struct Connections: ~Copyable {
         }
     }
 
+    /// Counts a client's input, and suspends the client if more of it would not fit.
+    @inline(never)
+    private mutating func budgetInput(of index: SessionIndex) {
+        guard
+            sessions[index].input.count &+ sessions[index].transaction.byteCount
+                > ClientBudget.smallByteCount
+        else { return }
+        recount(index)
+        guard budget.holdsInput(of: index), sessions[index].waitReason == nil,
+            !sessions[index].hasArrived, !sessions[index].hasInputEnded
+        else { return }
+        sessions[index].waitReason = .requestMemory
+        resumeLater(index)
+    }
+
     /// Whether a client may wait for ever, so that nothing may be kept for it once it is gone.
     private func mustSeeEnd(of index: SessionIndex) -> Bool {
         let byteCount = sessions[index].input.count
+        if budget.holdsRequests, byteCount > ClientBudget.smallByteCount { return false }
         if sessions[index].waitsToBeServed { return byteCount < heldInputByteCount }
         if sessions[index].waitNumber != nil || mayBePaused {
             return byteCount < pausedInputByteCount
@@ -229,6 +264,9 @@ package struct Connections: ~Copyable {
     /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
     /// A wait for a read index is too short to be worth two system calls.
     private func mayStillSend(_ index: SessionIndex) -> Bool {
+        if budget.holdsRequests, sessions[index].input.count > ClientBudget.smallByteCount {
+            return false
+        }
         if sessions[index].waitReason == .readIndex {
             return sessions[index].input.count < longInputByteCount
         }
@@ -279,7 +317,7 @@ package struct Connections: ~Copyable {
     /// client to take them.
     @inline(__always)
     package func replyWaitReason(of index: SessionIndex) -> WaitReason? {
-        if sessions[index].unsentByteCount > settings.limits.outputPauseByteCount,
+        if sessions[index].unsentByteCount > outputPauseByteCount,
             sessions[index].hasSocket, sessions[index].unsentByteCount > outputLimit(of: index)
         {
             return .output
@@ -299,8 +337,11 @@ package struct Connections: ~Copyable {
     }
 
     private func outputLimit(of index: SessionIndex) -> Int {
-        max(
-            settings.limits.outputPauseByteCount,
+        if outputPauseByteCount < usualPauseByteCount, sessions[index].isBudgeted {
+            return outputPauseByteCount
+        }
+        return max(
+            usualPauseByteCount,
             sessions[index].readsLate ? settings.limits.outputCloseByteCount : 0)
     }
 
@@ -381,7 +422,9 @@ package struct Connections: ~Copyable {
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
                 && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
                     / 2
-        case .backlog, .longRequest, .busy, .memory, .longReply, .leader, .pause, .turn, .migration:
+        case .requestMemory: !budget.holdsInput(of: index)
+        case .backlog, .longRequest, .busy, .memory, .longReply, .replyMemory, .leader, .pause,
+            .turn, .migration:
             true
         }
     }
@@ -402,6 +445,17 @@ package struct Connections: ~Copyable {
 
     package var isMemoryAwaited: Bool { suspended.contains { sessions[$0].waitReason == .memory } }
 
+    /// The shards that hold large replies to other event loops' clients.
+    package var groupsHoldingReplies: [GroupID] {
+        guard probesReplies else { return [] }
+        var groups: [GroupID] = []
+        for index in suspended where sessions[index].waitReason == .replyMemory {
+            guard case .channel(let address) = sessions[index].origin else { continue }
+            if !groups.contains(address.key.group) { groups.append(address.key.group) }
+        }
+        return groups
+    }
+
     /// Whether a client's next request waits for the group.
     package func isAwaited(_ group: GroupID) -> Bool {
         suspended.contains { index in
@@ -409,9 +463,8 @@ package struct Connections: ~Copyable {
             case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
                 .busy(let awaited), .round(let awaited):
                 awaited == group
-            case .memory, .longReply, .replies, .output, .pendingReplies, .pause, .turn, .migration,
-                .readIndex,
-                nil:
+            case .memory, .longReply, .replyMemory, .requestMemory, .replies, .output,
+                .pendingReplies, .pause, .turn, .migration, .readIndex, nil:
                 false
             }
         }
@@ -463,6 +516,7 @@ package struct Connections: ~Copyable {
         while let index = listedForOutput.popLast() {
             sessions[index].isListedForOutput = false
             guard sessions[index].isOpen, sessions[index].hasSocket else { continue }
+            if sessions[index].unsentByteCount > ClientBudget.smallByteCount { recount(index) }
             effects.append(.clientOutput(id(of: index)))
         }
     }
@@ -490,11 +544,18 @@ package struct Connections: ~Copyable {
         }
         swap(&output, &sessions[index].output)
         sessions[index].sentByteCount = first
-        if sent > 0 {
-            sessions[index].noteOutputTaken()
-            wake(index)
-        }
+        if sent > 0 { noteOutput(of: index, taken: sent) }
         return sent
+    }
+
+    @inline(__always)
+    private mutating func noteOutput(of index: SessionIndex, taken byteCount: Int) {
+        sessions[index].noteOutputTaken()
+        if sessions[index].isBudgeted {
+            sessions[index].deliveredByteCount &+= byteCount
+            recount(index)
+        }
+        wake(index)
     }
 
     @inline(never)
@@ -508,10 +569,7 @@ package struct Connections: ~Copyable {
             sessions[index].replies.chunks.removeFirst()
             sessions[index].sentByteCount = 0
         }
-        if total > 0 {
-            sessions[index].noteOutputTaken()
-            wake(index)
-        }
+        if total > 0 { noteOutput(of: index, taken: total) }
         let isOutputNext =
             sessions[index].replies.chunks.byteCount == 0 && !sessions[index].output.isEmpty
         return isOutputNext ? total + sendOutput(of: index, send) : total

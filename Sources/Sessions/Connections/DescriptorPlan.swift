@@ -3,6 +3,9 @@
 /// Some are reserved for the log, snapshots, links between nodes and the admin listener: none of these fails because
 /// there are many clients.
 package struct DescriptorPlan: Equatable, Sendable {
+    /// Connections beyond `maxclients`, through which an operator can still get in.
+    package static var spareClientCount: Int { 16 }
+
     /// How many file descriptors the process can have.
     package var count: Int
     package var loopCount: Int
@@ -17,7 +20,8 @@ package struct DescriptorPlan: Equatable, Sendable {
 
     /// How many are reserved for the node itself.
     package var reservedCount: Int {
-        processCount + loopCount * filesOfLoop + 2 * linkCount + unprovenCount
+        processCount + Self.spareClientCount + loopCount * filesOfLoop + 2 * linkCount
+            + unprovenCount
     }
 
     /// How many clients can connect at a time if `wanted` are to be allowed. Never 0: an operator must be able to

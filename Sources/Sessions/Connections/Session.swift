@@ -43,6 +43,10 @@ package enum WaitReason: Equatable, Sendable {
     case memory
     /// A long reply to the channel is on its way to its client's node.
     case longReply
+    /// A read's large reply doesn't fit into the ``ClientBudget``, here or at its client's node.
+    case replyMemory
+    /// The rest of a large request or transaction doesn't fit into it.
+    case requestMemory
     /// Reads that wait for a round of heartbeats must be answered before the session may write.
     case round(GroupID)
     /// A read waits for the leader's read index, to be served by a follower here or on another node.
@@ -64,7 +68,8 @@ package enum WaitReason: Equatable, Sendable {
     /// nothing until then.
     package var isPolled: Bool {
         switch self {
-        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .pause, .turn, .migration:
+        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .replyMemory,
+            .requestMemory, .pause, .turn, .migration:
             true
         case .round, .readIndex, .replies, .output, .pendingReplies: false
         }
@@ -133,6 +138,12 @@ package struct Session: ~Copyable, Sendable {
     package var output = ByteBuffer()
     package var sentByteCount = 0
     var isListedForOutput = false
+    /// Whether the ``ClientBudget`` counts its buffers.
+    var isBudgeted = false
+    /// All bytes that the socket has taken while it was counted.
+    var deliveredByteCount = 0
+    /// The forwarded replies that are arriving in parts.
+    var arrivingByteCount = 0
     /// Whether the client has sent a huge pipeline without reading. Its replies may pile up further, or both ends would wait forever.
     var readsLate = false
     /// What ``unreadPushByteCount`` was after the last push.
@@ -156,6 +167,8 @@ package struct Session: ~Copyable, Sendable {
     package var forwardedByteCount = 0
     /// Whether requests were refused by the shards' leaders and not sent again yet: nothing new is taken meanwhile.
     package var hasRefusedRequests = false
+
+    package var requeueCredit = RequeueCredit()
 
     /// That of its last request in database 0; `nil` after a detour.
     private var spreadRoute: SpreadRoute? = .home
@@ -396,6 +409,8 @@ package struct ClientState: Sendable {
     /// The time of the last failover after which it was made to reload its slot map.
     package var reloadPromptedFor: Instant?
     package var isEvictionExempt = false
+    /// Whether it has connected beyond `maxclients`, and may only administer the node.
+    package var isSpare = false
     package var login = Login.initial
     package var speaksTLS = false
     /// Whether the node has reported itself as a replica because it was cut off.

@@ -76,6 +76,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 23 numbered stream  UInt8 database · the rest as 9 (from apply level 15 on). Without a key: `FLUSHDB` must go to all shards
 /// 24 batch   UInt32 byte count · ``ReadBatch`` for a follower, or ``PooledReads`` for leaders (from level 15 on)
 /// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply`` or ``PooledReads/Reply``
+/// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from level 16 on)
 /// ```
 ///
 /// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -84,7 +85,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
 /// in request 0 `UInt64` attempt · `UInt64` term.
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes`, `keepalive` and `settle` go to a leader, the others come from one.
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes`, `keepalive`, `settle` and `hold` go to a leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
     /// In the byte of a request's RESP version: the request is no use of its keys.
@@ -117,6 +118,7 @@ package enum ForwardFrame {
         case numberedStream = 23
         case batch = 24
         case batchReply = 25
+        case hold = 26
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -265,6 +267,12 @@ package enum ForwardFrame {
         bytes.append(isNewLink ? 1 : 0)
     }
 
+    package static func append(hold isHeld: Bool, to bytes: inout [UInt8]) {
+        let nobody = ConnectionID(index: 0, generation: 0)
+        append(.hold, ChannelKey(connection: nobody, group: .directory), to: &bytes)
+        bytes.append(isHeld ? 1 : 0)
+    }
+
     package static func append(busy channel: ChannelKey, to bytes: inout [UInt8]) {
         append(.busy, channel, to: &bytes)
     }
@@ -334,6 +342,7 @@ package struct ForwardReader {
         case wishes(ChunkPlace)
         case news(ChunkPlace)
         case keepalive(isNewLink: Bool)
+        case hold(Bool)
         case busy(GroupID)
         case settle(ChannelKey, bytes: Range<Int>)
         case verdict(ChannelKey, bytes: Range<Int>)
@@ -387,6 +396,7 @@ package struct ForwardReader {
         case .closed: return .closed(channel.connection)
         case .busy: return .busy(channel.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
+        case .hold: return .hold(try reader.read(UInt8.self, "hold") != 0)
         case .settle: return .settle(channel, bytes: try readBytes())
         case .verdict: return .verdict(channel, bytes: try readBytes())
         case .receipt: return .receipt(channel, bytes: try readBytes())

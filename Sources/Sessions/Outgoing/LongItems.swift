@@ -49,6 +49,17 @@ struct LongItems: Sendable {
 
     var isEmpty: Bool { lines.isEmpty }
 
+    /// The bytes of replies that are waiting, without the channel that has most: one huge reply must not hold up the others.
+    var replyBacklog: Int {
+        var (sum, largest) = (0, 0)
+        for line in lines {
+            guard case .reply = line[0].item else { continue }
+            let byteCount = line.reduce(0) { $0 + $1.bytes.count }
+            (sum, largest) = (sum + byteCount, max(largest, byteCount))
+        }
+        return sum - largest
+    }
+
     /// Whether an item would have to wait for others that are still to be sent.
     func hasLine(for item: Item) -> Bool { line(for: item) != nil }
 

@@ -22,6 +22,9 @@ package struct Outbox: Sendable {
     private var longItems = SortedMap<NodeID, LongItems>()
     /// Bytes of news that each node was sent since its link had last taken all.
     private var untakenNews = SortedMap<NodeID, Int>()
+    package var replyHolds = ReplyHolds()
+    /// The nodes whose links are far behind with long replies, as of the last turn.
+    private var congestedNodes: [NodeID] = []
     package var datagrams: RaftDatagrams
     /// Nodes with a link of each kind to them, and since when.
     package private(set) var consensusLinks = SortedMap<NodeID, Moment>()
@@ -78,7 +81,7 @@ package struct Outbox: Sendable {
             sendReplies(to: replies.keys[keptCount])
             if replies.count == count { keptCount += 1 }
         }
-        for node in longItems.keys { sendLongItems(to: node) }
+        if !longItems.isEmpty || !congestedNodes.isEmpty { sendLongItems() }
         guard !raftMessages.isEmpty else { return }
         for index in raftMessages.values.indices where !raftMessages.values[index].isEmpty {
             let node = raftMessages.keys[index]
@@ -309,6 +312,33 @@ package struct Outbox: Sendable {
             for: .reply(ForwardNumber(sequence: 0), to: address)) ?? false
     }
 
+    @inline(never)
+    private mutating func sendLongItems() {
+        for node in longItems.keys { sendLongItems(to: node) }
+        congestedNodes = longItems.keys.filter {
+            longItems[$0]?.replyBacklog ?? 0 > replyBacklogByteCount
+        }
+    }
+
+    /// Whether a large reply to a client of that event loop must wait.
+    package func holdsReplies(to origin: ForwardOrigin.Key) -> Bool {
+        replyHolds.isHeld(origin) || congestedNodes.contains(origin.node)
+    }
+
+    /// Whether that may be so for any event loop, or this one has asked for a hold.
+    package var mayHoldReplies: Bool { !replyHolds.isIdle || !congestedNodes.isEmpty }
+
+    /// Asks these nodes and this node's other event loops to hold large replies to this one, or releases them.
+    package mutating func askToHoldReplies(_ isHeld: Bool, of nodes: [NodeID]) {
+        let header = header
+        for node in nodes where bulkLinks[node] != nil {
+            ForwardFrame.append(hold: isHeld, to: &requests[node, default: header])
+        }
+        for loop in 0..<settings.loopCount where loop != settings.loopIndex {
+            ForwardFrame.append(hold: isHeld, to: &requestsToLoops[loop, default: header])
+        }
+    }
+
     /// Sends the next parts of long requests and replies, if the link has taken the ones before.
     private mutating func sendLongItems(to node: NodeID) {
         let isOwn = node == settings.nodeID
@@ -494,6 +524,8 @@ package struct Outbox: Sendable {
 private let frameByteCount = 2 << 20
 /// The most memory that is set aside for the next frame of Raft's messages to a peer.
 private let reservedByteCount = 64 << 10
+/// Long replies that may wait for a link before further reads do.
+private let replyBacklogByteCount = 8 << 20
 /// How many parts of long requests and replies are given to a link before it has sent them.
 private let partsAtOnce = 4
 /// What a short part counts for among them, in bytes.

@@ -65,6 +65,16 @@ package struct LoopServices: ~Copyable {
             ? settings.standaloneParkMilliseconds : settings.parkMilliseconds
     }
 
+    /// Whether a read of the session must wait if its reply is large.
+    @inline(never)
+    package func holdsLargeReplies(to session: SessionIndex) -> Bool {
+        if case .channel(let address) = connections[session].origin {
+            return outbox.holdsReplies(to: address.origin)
+        }
+        return connections.budget.holdsReplies
+            && connections[session].client?.isEvictionExempt == false
+    }
+
     /// Why a request is too large, if it is; `row` is its command's. `isQueued`: it will travel inside a transaction.
     @inline(__always)
     package func sizeError(_ request: borrowing Request, row: Int, isQueued: Bool = false)

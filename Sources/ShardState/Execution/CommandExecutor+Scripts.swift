@@ -73,6 +73,9 @@ extension CommandExecutor {
             rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
         script.isOfReplicaPort = isOfReplicaPort
+        if context.scriptTerms.isMemoryFull, call.declaresNeedOfMemory {
+            script.tally = QueueTally()
+        }
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
         let isResumed = continuation.script != nil
         if isResumed {
@@ -152,6 +155,11 @@ extension CommandExecutor {
             lua.messages.removeAll()
             throw refusal
         }
+        if ending == .answered, script.tally?.isAllowed(in: context.scriptTerms.memory) == false {
+            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+            context.report.commonWork = context.report.work
+            throw refuseReserve(to: script, request, on: machine, &context)
+        }
         let needsGrant =
             ending == .outOfMemory && context.scriptMemoryLeft < 0 && script.withheldByteCount > 0
         end(script, isAborted: ending != .answered, on: machine, &context)
@@ -159,10 +167,7 @@ extension CommandExecutor {
         if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
             sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
         }
-        if !isRead, script.counts, !context.scriptTerms.isMemoryFull {
-            let byteCount = context.grownByteCount - script.before.made - script.before.stored
-            scriptForecast.record(byteCount, of: request[1], now: present.boot)
-        }
+        if !isRead, context.scriptTerms.memory != .full { forecast(by: script, request, context) }
         if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
         if !isRead, script.isMeasured {
             calls.scriptLookups.hits &+= script.hits
@@ -188,6 +193,27 @@ extension CommandExecutor {
                             : "1280 MiB for Lua values")
                     : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
         }
+    }
+
+    private mutating func forecast(
+        by script: borrowing ScriptRun, _ request: borrowing Request,
+        _ context: borrowing ExecutionContext
+    ) {
+        guard script.counts else { return }
+        let byteCount = context.grownByteCount - script.before.made - script.before.stored
+        scriptForecast.record(byteCount, of: request[1], now: present.boot)
+    }
+
+    /// Rolls back a script that has turned out to have no claim to the ``QueueReserve``.
+    @inline(never)
+    private mutating func refuseReserve(
+        to script: borrowing ScriptRun, _ request: borrowing Request, on machine: StateMachine,
+        _ context: inout ExecutionContext
+    ) -> CommandError {
+        forecast(by: script, request, context)
+        end(script, isAborted: true, on: machine, &context)
+        lua.messages.removeAll()
+        return .outOfMemory
     }
 
     @inline(__always)
@@ -545,7 +571,10 @@ extension CommandExecutor {
             if context.scriptTerms.lacksReplicas, table.heard[index].message == nil {
                 throw .noReplicas
             }
-            if script.lacksMemory, row.needsMemory { throw .outOfMemory }
+            if script.lacksMemory, row.needsMemory {
+                guard context.scriptTerms.memory.isReserve else { throw .outOfMemory }
+                if script.tally == nil { script.tally = QueueTally() }
+            }
         }
         if row.isBlocking, row.isOfStreams, table.mayWait(request, index) {
             let name = String(decoding: request.copy(0), as: UTF8.self)
@@ -582,7 +611,11 @@ extension CommandExecutor {
             if script.canRollBack, script.checkpoint == nil {
                 machine.beginUndo(for: &script, in: context.database)
             }
-            write(row, request, on: machine, &context, into: &reply)
+            if script.tally == nil {
+                write(row, request, on: machine, &context, into: &reply)
+            } else {
+                write(row, request, for: &script.tally, on: machine, &context, into: &reply)
+            }
             if context.report.isSuspended { return }
             script.hasWritten = true
             if table.rows[row].isScriptOrFlush, script.counts, !reply.isError {
@@ -627,6 +660,19 @@ extension CommandExecutor {
         case .session(.time): reply.time(microseconds: script.time)
         case .session(let command): try Self.answer(command, request, context, into: &reply)
         }
+    }
+
+    @inline(never)
+    private mutating func write(
+        _ row: Int, _ request: borrowing Request, for tally: inout QueueTally?,
+        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) {
+        let (keys, database, now) = (table.rows[row].keys, context.database, context.now)
+        let before = machine.queueSizes(of: request, keys, in: database, now: now)
+        write(row, request, on: machine, &context, into: &reply)
+        guard !context.report.isSuspended else { return }
+        let after = machine.queueSizes(of: request, keys, in: database, now: now)
+        tally?.record(table.rows[row], before: before, after: after)
     }
 
     /// The commands of the node that a shard can answer too.

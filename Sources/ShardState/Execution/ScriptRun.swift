@@ -16,6 +16,8 @@ package struct ScriptRun {
     var isOfReplicaPort = false
     /// Until it has written: then it may go on, so that it doesn't stay half done.
     var lacksMemory: Bool
+    /// Set once it draws on the ``QueueReserve``.
+    var tally: QueueTally?
     /// Whether its reply is needed: this node has the client, or `ONCE` keeps it.
     package let counts: Bool
     /// Whether its commands enter the statistics.

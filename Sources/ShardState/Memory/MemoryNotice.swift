@@ -23,6 +23,8 @@ package struct MemoryNotice: Equatable, Sendable {
         case offer(ScriptGrant)
         /// From the leader to a follower that lags, from ``ApplyLevel/shardSizes`` on: the shard's memory after the entry `index`.
         case size(Int, index: LogIndex)
+        /// To all, from ``ApplyLevel/queueReserve`` on: the room in the reserve of the sender's node.
+        case queueReserve(QueueReserve.Room)
     }
 
     package var group: GroupID
@@ -66,6 +68,9 @@ package struct MemoryNotice: Equatable, Sendable {
         case .size(let byteCount, let index):
             begin(kind: 10, byteCount)
             bytes.append(littleEndian: index.rawValue)
+        case .queueReserve(let room):
+            begin(kind: 11, room.forOthers)
+            bytes.append(littleEndian: UInt64(room.forWorkers))
         }
         return bytes
     }
@@ -97,6 +102,10 @@ package struct MemoryNotice: Equatable, Sendable {
             content = .reserve(LogIndex(try reader.read(UInt64.self, "index")))
         case 9 where number == 0: content = .offer(try ScriptGrant(reading: &reader))
         case 10: content = .size(number, index: LogIndex(try reader.read(UInt64.self, "index")))
+        case 11:
+            content = .queueReserve(
+                QueueReserve.Room(
+                    forOthers: number, forWorkers: try reader.readQuantity("room of a reserve")))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

@@ -18,6 +18,8 @@ package struct LoopMemory: Equatable, Sendable {
     package var isCatchingUp = false
     /// Whether the node's directory has reached the present since the start. Before, the rules may be long outdated.
     package var hasPresentRules = false
+    /// Whether a replica has a backlog, or may be loading one.
+    package var hasBacklog = false
     /// The keys that may go; measured only while some have to.
     package var spread: [KeyWorth] = []
 
@@ -34,6 +36,7 @@ package struct LoopMemory: Equatable, Sendable {
         wanted = max(wanted, other.wanted)
         if other.isCatchingUp { isCatchingUp = true }
         if other.hasPresentRules { hasPresentRules = true }
+        if other.hasBacklog { hasBacklog = true }
     }
 
     /// Whether the other loops have to learn that it is no longer as `told`.
@@ -42,7 +45,7 @@ package struct LoopMemory: Equatable, Sendable {
             || abs(burst - told.burst) > byteCount || (garbage == 0) != (told.garbage == 0)
             || (evictable == 0) != (told.evictable == 0) || wanted != told.wanted
             || hasPresentRules != told.hasPresentRules || isCatchingUp != told.isCatchingUp
-            || spread != told.spread
+            || hasBacklog != told.hasBacklog || spread != told.spread
     }
 }
 
@@ -69,6 +72,9 @@ package struct MemoryWatch: Sendable {
     package var awaitedGrowth = 0
     package var reservations = GrowthReservations()
     package var bursts = WriteBursts()
+    package var queueReserve = QueueReserve()
+    package var peerReserves = PeerReserves()
+    package var drainWatch = DrainWatch()
     /// By how much the node's data has grown since followers may have counted theirs. Theirs is taken to have grown as much.
     package private(set) var rise = 0
     /// How long ago that may be.
@@ -94,6 +100,8 @@ package struct MemoryWatch: Sendable {
 
     /// 0: no limit.
     package var limit: Int { allowance.limit }
+
+    package var reserveRoom: QueueReserve.Room { queueReserve.room(used: node.used) }
 
     private var margin: Int { allowance.margin(forBurst: node.burst) }
 

@@ -23,6 +23,9 @@ package struct ShardMemory {
     /// grown, and the leader would refuse writes.
     package var replacedByteCount = 0
     package var missing = MissingData()
+    /// The longest queue at the last count, and whether any database had a backlog.
+    package var longestQueue: (database: DatabaseID, queue: LongQueue)?
+    package var hasBacklog = false
     /// On the leader: what it had applied when it last looked for lagging followers.
     package var lagCheckIndex = LogIndex.zero
     package var pace = RequestPace()
@@ -105,6 +108,8 @@ package struct DatabaseMemory {
     /// What the writes will take that were let in under the quota and are not applied yet, by the numbers of their operations.
     package var coming = ComingBytes()
     package var wanted = WantedRoom()
+    /// Above the quota.
+    package var queueReserve = QueueReserve()
     /// At most so much can be evicted.
     package var evictableByteCount = 0
 

@@ -198,9 +198,7 @@ struct RedisTranslation: Sendable {
             } else {
                 set(key, value, directive)
             }
-        case .unsupported(let alternative) where value != parameter.standard:
-            throw directive.error(found: "an unsupported directive", expected: alternative)
-        case .unsupported, .ignored, .fixed, .settled: return .unnecessary
+        case .ignored, .fixed, .settled: return .unnecessary
         }
         return .applied
     }

@@ -1,0 +1,70 @@
+import Primitives
+
+/// A key that holds, or lately held, a backlog of jobs (docs/internals/memory.md).
+package struct LongQueue: Equatable, Sendable {
+    /// A queue is long from either size on. Scripts are judged by them, so a change needs a new feature version.
+    package static var leastCount: Int { 128 }
+    static var leastByteCount: Int { 1 << 20 }
+
+    package let key: [UInt8]
+    /// Its elements or entries.
+    package let count: Int
+
+    package init(key: [UInt8], count: Int) { (self.key, self.count) = (key, count) }
+}
+
+/// A key's length, and its part in a backlog. It is the same on all replicas.
+package struct QueueSize {
+    /// Elements, fields or entries; 0 for other types.
+    package let count: Int
+    package let isLongQueue: Bool
+    package let isStream: Bool
+}
+
+extension Entry {
+    /// Whether it is a long list, a long stream with a consumer group, or a job library's long sorted set.
+    var isLongQueue: Bool {
+        switch type {
+        case .string, .json, .hash, .lock, .rate, .once, .sharding, .index, .set: return false
+        case .stream:
+            return stream.groupCount > 0
+                && (size.elementCount >= LongQueue.leastCount
+                    || stream.entries.totals.payloadByteCount >= LongQueue.leastByteCount)
+        case .list, .sortedSet:
+            let elements = Elements(self)
+            let isLong =
+                elements.count >= LongQueue.leastCount
+                || !isCompact && elements.byteCount >= LongQueue.leastByteCount
+            return isLong && (type == .list || JobKeys.isSortedQueue(key))
+        }
+    }
+}
+
+extension Keyspace {
+    package func queueSize(of key: Span<UInt8>, now: Int64) -> QueueSize {
+        let place = locate(key, now: now)
+        guard place.isPresent, let entry = place.entry else {
+            return QueueSize(count: 0, isLongQueue: false, isStream: false)
+        }
+        return QueueSize(
+            count: entry.size.elementCount, isLongQueue: entry.isLongQueue,
+            isStream: entry.type == .stream)
+    }
+
+    /// Whether a queue has been long since it was last empty, as of the last ``longestQueue()``.
+    package var hasBacklog: Bool { !knownQueues.isEmpty }
+
+    /// Forgets the queues that are empty now, and returns the longest of those that are still long.
+    package mutating func longestQueue() -> LongQueue? {
+        var known = exchange(&knownQueues, with: KnownQueues())
+        let longest = known.update { queueSize(of: $0.span, now: .min) }
+        knownQueues = known
+        return longest
+    }
+
+    /// Called when an entry has entered the keyspace, and at intervals while it grows.
+    @inline(never)
+    mutating func noteIfLongQueue(_ entry: Entry) {
+        if entry.isLongQueue { knownQueues.note(entry.key, count: entry.size.elementCount) }
+    }
+}

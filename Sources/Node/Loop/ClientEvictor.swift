@@ -1,0 +1,72 @@
+import Commands
+import NodeProtocol
+import Primitives
+import Sessions
+import ShardState
+
+/// Enforces the ``ClientBudget``: it has the leaders hold large replies, and closes stalled clients.
+struct ClientEvictor {
+    private static var leastAutomaticByteCount: Int { 64 << 20 }
+    /// Most clients share the event loop of database 0, which a node with many cores must not starve.
+    private static var leastAutomaticShare: Int { 32 << 20 }
+    private static var linesPerSecond: Int { 10 }
+
+    private var logged = (since: Instant.zero, count: 0)
+
+    /// Sets this event loop's share of `maxmemory-clients`. `memoryLimit` is `maxmemory`.
+    static func adopt(_ text: String, memoryLimit: Int, _ services: inout LoopServices) {
+        let loopCount = services.settings.loopCount
+        let percent = text.hasSuffix("%") ? Int(text.dropLast()) : nil
+        guard
+            let byteCount = percent.map({ memoryLimit / 100 * min(max(0, $0), 100) })
+                ?? UInt64(text).map({ Int(clamping: $0) })
+        else {
+            let memory = memoryLimit > 0 ? memoryLimit : services.settings.processByteLimit ?? 0
+            let share = max(memory / 10, leastAutomaticByteCount) / loopCount
+            return services.connections.budget.setLimit(
+                max(share, leastAutomaticShare), sparesLargest: true)
+        }
+        services.connections.budget.setLimit(
+            byteCount > 0 ? byteCount / loopCount : .max, sparesLargest: false)
+    }
+
+    /// Called with each tick, and with each turn while ``Connections/probesReplies`` or the budget is exceeded.
+    @inline(never)
+    mutating func review(now: Instant, _ services: inout LoopServices) {
+        services.connections.reviewBudget(now: now)
+        if services.connections.budget.isExceeded, !services.stalls.isRecovering(now: now) {
+            closeStalled(now: now, &services)
+        }
+        let wantsHold = services.connections.budget.holdsReplies
+        if services.outbox.replyHolds.update(wantsHold: wantsHold, now: now) {
+            let nodes = services.cluster.directory.nodes.keys.filter {
+                $0 != services.settings.nodeID && services.cluster.knows(ApplyLevel.heldReplies, $0)
+            }
+            services.outbox.askToHoldReplies(wantsHold, of: nodes)
+        }
+        services.connections.probesReplies = wantsHold || services.outbox.mayHoldReplies
+    }
+
+    private mutating func closeStalled(now: Instant, _ services: inout LoopServices) {
+        let rows = services.executor.table.rows
+        // The unsent reply to a pop is the only copy of its job.
+        let stalled = services.connections.takeStalledHolders {
+            $0 >= 0 && rows[$0].handsOut ? 5 : 1
+        }
+        for (index, byteCount) in stalled {
+            services.statistics.evictedClients += 1
+            if now.milliseconds(since: logged.since) >= 1000 { logged = (now, 0) }
+            logged.count += 1
+            if logged.count <= Self.linesPerSecond,
+                let user = services.connections[index].client?.login.user
+            {
+                services.outbox.log(
+                    .warning,
+                    "the client of user \(user) at \(services.connections.address(of: index)) is closed: it has stalled "
+                        + "with \(byteCount) bytes in its buffers, and all clients together exceed maxmemory-clients"
+                )
+            }
+            services.connections.doom(index)
+        }
+    }
+}

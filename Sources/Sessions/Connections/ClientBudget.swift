@@ -1,0 +1,192 @@
+import Primitives
+import ShardState
+
+/// An event loop's share of `maxmemory-clients` (docs/internals/networking.md).
+///
+/// Requests and replies are counted apart, so that stalled writers can't starve readers, nor the reverse. When the budget is exceeded,
+/// the kind that has more than half of it waits, and its stalled holders are closed.
+///
+/// Invariants: the pools are the sums of the accounts. While requests are held, ``review(now:)`` keeps admitting them in turn.
+package struct ClientBudget: Sendable {
+    /// A client with less than this in each direction is not counted, and never waits or is closed.
+    package static var smallByteCount: Int { 16 << 10 }
+    private static var patienceMilliseconds: Int { 2000 }
+    private static var leastPatienceMilliseconds: Int { 20 }
+
+    /// The state of a client's buffers.
+    struct Use: Sendable {
+        var requestByteCount = 0
+        var replyByteCount = 0
+        /// All bytes so far in each direction, which show progress.
+        var receivedByteCount = 0
+        var deliveredByteCount = 0
+        /// Whether the node waits for the client to send, or to read.
+        var isInputAwaited = false
+        var isOutputUnread = false
+        /// Whether the budget keeps its input from being read.
+        var isHeld = false
+
+        var isSmall: Bool { max(requestByteCount, replyByteCount) <= ClientBudget.smallByteCount }
+    }
+
+    private struct Account: Sendable {
+        var use = Use()
+        var isListed = false
+        /// Whether its present request may be read although the budget is exceeded.
+        var isAdmitted = false
+        /// When it last made progress, or had none to make.
+        var receivedAt = Instant.zero
+        var deliveredAt = Instant.zero
+    }
+
+    private struct Pool: Sendable {
+        var byteCount = 0
+        /// Too high between a client's release and the next review.
+        var largestByteCount = 0
+
+        mutating func replace(_ former: Int, by present: Int) {
+            byteCount += present - former
+            largestByteCount = max(largestByteCount, present)
+        }
+    }
+
+    private var limit = Int.max
+    private var sparesLargest = true
+    private var accounts: [Account] = []
+    /// The sessions that had an account since the last review, oldest first.
+    private(set) var holders: [SessionIndex] = []
+    private var (requests, replies) = (Pool(), Pool())
+
+    /// Whether only admitted clients' large requests are read.
+    package private(set) var holdsRequests = false
+    /// Whether large replies must wait.
+    package private(set) var holdsReplies = false
+
+    package var isExceeded: Bool { holdsRequests || holdsReplies }
+
+    /// With `sparesLargest`, one request and one reply of any size lie outside the budget.
+    package mutating func setLimit(_ byteCount: Int, sparesLargest: Bool) {
+        (limit, self.sparesLargest) = (byteCount, sparesLargest)
+        compareWithLimit()
+    }
+
+    func holdsInput(of index: SessionIndex) -> Bool {
+        guard holdsRequests, index.rawValue < accounts.count else { return false }
+        let account = accounts[index.rawValue]
+        return !account.isAdmitted && account.use.requestByteCount > Self.smallByteCount
+    }
+
+    /// Updates a client's account. A small use closes it.
+    mutating func record(_ use: Use, of index: SessionIndex, now: Instant) {
+        while accounts.count <= index.rawValue { accounts.append(Account()) }
+        let use = use.isSmall ? Use() : use
+        var account = accounts[index.rawValue]
+        let former = exchange(&account.use, with: use)
+        requests.replace(former.requestByteCount, by: use.requestByteCount)
+        replies.replace(former.replyByteCount, by: use.replyByteCount)
+        if use.requestByteCount < former.requestByteCount { account.isAdmitted = false }
+        if !former.isInputAwaited || use.receivedByteCount != former.receivedByteCount {
+            account.receivedAt = now
+        }
+        if !former.isOutputUnread || use.deliveredByteCount != former.deliveredByteCount {
+            account.deliveredAt = now
+        }
+        if !account.isListed, !use.isSmall {
+            account.isListed = true
+            holders.append(index)
+        }
+        accounts[index.rawValue] = account
+        compareWithLimit()
+    }
+
+    /// Drops closed accounts, and admits the oldest held request unless an admitted one is arriving. All holders must be recorded first.
+    mutating func review(now: Instant) {
+        (requests.largestByteCount, replies.largestByteCount) = (0, 0)
+        var (keptCount, admittedByteCount, isArriving) = (0, 0, false)
+        var next: SessionIndex?
+        for position in holders.indices {
+            let index = holders[position]
+            let account = accounts[index.rawValue]
+            guard !account.use.isSmall else {
+                accounts[index.rawValue] = Account()
+                continue
+            }
+            holders[keptCount] = index
+            keptCount += 1
+            requests.largestByteCount = max(requests.largestByteCount, account.use.requestByteCount)
+            replies.largestByteCount = max(replies.largestByteCount, account.use.replyByteCount)
+            if account.isAdmitted, account.use.isInputAwaited || account.use.isHeld {
+                admittedByteCount += account.use.requestByteCount
+                let silence = now.milliseconds(since: account.receivedAt)
+                if silence < Self.leastPatienceMilliseconds { isArriving = true }
+            } else if account.use.isHeld, next == nil {
+                next = index
+            }
+        }
+        holders.removeLast(holders.count - keptCount)
+        assert(
+            requests.byteCount
+                == holders.reduce(0) { $0 + accounts[$1.rawValue].use.requestByteCount },
+            "the pool of requests is not the sum of the accounts")
+        compareWithLimit()
+        // Whole requests that wait for their shard will make room, and admitting more would only lengthen that line.
+        guard let next, !isArriving, admittedByteCount <= limit / 2, waitingByteCount <= limit / 2
+        else { return }
+        accounts[next.rawValue].isAdmitted = true
+    }
+
+    /// Closes the accounts of stalled clients, the longest stalled first, until the budget is met. `patienceFactor` favors some clients.
+    mutating func takeStalled(now: Instant, patienceFactor: (SessionIndex) -> Int) -> [(
+        index: SessionIndex, byteCount: Int
+    )] {
+        // Messages and the replies to writes can't wait, so patience falls with the cube of the excess.
+        let excess = max(1, Double(counted(replies)) / Double(max(1, limit)))
+        let outputPatience = max(
+            Self.leastPatienceMilliseconds,
+            Int(Double(Self.patienceMilliseconds) / (excess * excess * excess)))
+        var stalled: [(index: SessionIndex, since: Instant)] = []
+        for index in holders {
+            let account = accounts[index.rawValue]
+            if account.use.isOutputUnread,
+                now.milliseconds(since: account.deliveredAt) >= outputPatience
+                    * patienceFactor(index)
+            {
+                stalled.append((index, account.deliveredAt))
+            } else if account.use.isInputAwaited,
+                now.milliseconds(since: account.receivedAt) >= Self.patienceMilliseconds
+            {
+                stalled.append((index, account.receivedAt))
+            }
+        }
+        var closed: [(index: SessionIndex, byteCount: Int)] = []
+        for (index, _) in stalled.sorted(by: { $0.since < $1.since }) {
+            let use = accounts[index.rawValue].use
+            guard
+                holdsReplies && use.replyByteCount > Self.smallByteCount
+                    || holdsRequests && use.requestByteCount > Self.smallByteCount
+            else { continue }
+            closed.append((index, use.requestByteCount + use.replyByteCount))
+            record(Use(), of: index, now: now)
+        }
+        return closed
+    }
+
+    /// Of admitted requests that have arrived completely.
+    private var waitingByteCount: Int {
+        holders.reduce(0) { sum, index in
+            let account = accounts[index.rawValue]
+            let isWaiting = account.isAdmitted && !account.use.isInputAwaited && !account.use.isHeld
+            return isWaiting ? sum + account.use.requestByteCount : sum
+        }
+    }
+
+    private func counted(_ pool: Pool) -> Int {
+        sparesLargest ? max(0, pool.byteCount - pool.largestByteCount) : pool.byteCount
+    }
+
+    private mutating func compareWithLimit() {
+        let (requests, replies) = (counted(requests), counted(replies))
+        holdsRequests = requests + replies > limit && requests > limit / 2
+        holdsReplies = requests + replies > limit && replies > limit / 2
+    }
+}

@@ -1,0 +1,59 @@
+import Primitives
+
+/// What other nodes have reported of their ``QueueReserve``s, and when this event loop reports its node's.
+///
+/// Invariant: the writes that are admitted on one report fit into it together.
+package struct PeerReserves: Sendable {
+    private struct Report: Sendable {
+        let room: QueueReserve.Room
+        let at: Instant
+        var spentByteCount = 0
+    }
+
+    private static var intervalMilliseconds: Int { 50 }
+    /// A node whose shards sleep reports about once a second.
+    private static var lifeMilliseconds: Int { 3000 }
+
+    private var reports = SortedMap<NodeID, Report>()
+    /// `nil` once the peers know that the reserve is not in use.
+    private var toldAt: Instant?
+
+    package init() {}
+
+    /// Whether a peer's reserve may be open.
+    package var isAnyOpen: Bool { !reports.isEmpty }
+
+    package mutating func note(_ room: QueueReserve.Room, of node: NodeID, now: Instant) {
+        reports[node] = room == QueueReserve.Room() ? nil : Report(room: room, at: now)
+    }
+
+    package mutating func removeOutdated(now: Instant) {
+        guard isAnyOpen else { return }
+        reports.removeAll { _, report in now.milliseconds(since: report.at) > Self.lifeMilliseconds
+        }
+    }
+
+    /// The least room of these nodes, as reported and after the writes admitted since.
+    package func room(for claim: ReserveClaim, on nodes: [NodeID]) -> (reported: Int, left: Int) {
+        nodes.reduce((.max, .max)) { least, node in
+            let reported = reports[node]?.room[claim] ?? 0
+            let left = reported - (reports[node]?.spentByteCount ?? 0)
+            return (min(least.reported, reported), min(least.left, left))
+        }
+    }
+
+    package mutating func spend(_ byteCount: Int, on nodes: [NodeID]) {
+        for node in nodes { reports[node]?.spentByteCount += byteCount }
+    }
+
+    /// Decides whether to report now. The first and the last report of a period of use must reach sleeping shards too.
+    package mutating func takeDueReport(isInUse: Bool, now: Instant) -> (
+        isDue: Bool, isChange: Bool
+    ) {
+        let isChange = isInUse == (toldAt == nil)
+        let waited = now.milliseconds(since: toldAt ?? now)
+        guard isChange || waited >= Self.intervalMilliseconds else { return (false, false) }
+        toldAt = isInUse ? now : nil
+        return (true, isChange)
+    }
+}

@@ -1,0 +1,88 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// How much of the ``QueueReserve`` a write may use.
+package enum ReserveClaim: Comparable, Sendable {
+    /// None: it adds to a long queue.
+    case producer
+    /// The first half.
+    case other
+    /// All of it: a queue drains by it.
+    case worker
+}
+
+extension CommandExecutor {
+    /// Classifies a write or a transaction by the applied state. A script's claim holds unless its ``QueueTally`` contradicts it.
+    @inline(never)
+    package func reserveClaim(
+        of row: Int, _ request: borrowing Request, on machine: StateMachine,
+        in database: DatabaseID, now: Int64
+    ) -> ReserveClaim {
+        var (least, requeuing) = (ReserveClaim.worker, ReserveClaim.producer)
+        func add(_ row: Int, _ command: borrowing Request) {
+            let keys = table.rows[row].keys
+            var isBookkeeping = keys.areNamed(in: command)
+            var (addsToQueue, isPresent) = (false, false)
+            machine.withKeyspace(of: database) { keyspace in
+                for index in keys.indices(in: command) ?? [] {
+                    let key = command[index]
+                    let size = keyspace.queueSize(of: key, now: now)
+                    if size.count > 0 { isPresent = true }
+                    if size.isLongQueue, !JobKeys.holdsTakenJobs(key) { addsToQueue = true }
+                    if !JobKeys.isBookkeeping(key) || size.count == 0 && JobKeys.isJob(key) {
+                        isBookkeeping = false
+                    }
+                }
+            }
+            let usual: ReserveClaim = isBookkeeping ? .worker : .other
+            if table.rows[row].mayRunScript {
+                least = min(least, usual)
+            } else if table.rows[row].needsMemory {
+                if !servesWorkers(row) { least = min(least, addsToQueue ? .producer : usual) }
+            } else if isPresent, removesElements(row) {
+                requeuing = max(requeuing, usual)
+            }
+        }
+        guard table.isTransaction(row) else {
+            add(row, request)
+            return least
+        }
+        var frame = RequestFrame()
+        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
+            let word = request[position]
+            guard case .command? = TransactionRequest.Queued(word),
+                case let bytes = word.extracting(1..<word.count),
+                let row = parseKept(bytes, into: &frame), !table.isTransaction(row),
+                table.rows[row].acceptsCount(frame.count),
+                table.rows[row].kind(onOneShard: true).isWrite
+            else { continue }
+            add(row, Request(bytes: bytes, frame: frame))
+        }
+        // A transaction that also removes an element puts a job back, or caps its list.
+        return max(least, requeuing)
+    }
+
+    /// Whether a write takes due jobs from a schedule, which its client will then push to their queues.
+    @inline(never)
+    package func takesScheduledJobs(_ row: Int, _ request: borrowing Request) -> Bool {
+        guard !table.isTransaction(row), table.rows[row].mayRunScript || removesElements(row),
+            let first = table.rows[row].keys.indices(in: request)?.first
+        else { return false }
+        return JobKeys.isSchedule(request[first])
+    }
+
+    /// Whether the command moves an element, or sets up a stream's consumer.
+    private func servesWorkers(_ row: Int) -> Bool {
+        table.rows[row].shardedUse == .groupCreate
+            || table.rows[row].shardedUse == .groupCreateConsumer
+            || table.rows[row].handsOut
+                && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
+    }
+
+    private func removesElements(_ row: Int) -> Bool {
+        !table.rows[row].needsMemory
+            && !table.commands[row].categories.isDisjoint(with: [.list, .set, .sortedSet, .hash])
+    }
+}
