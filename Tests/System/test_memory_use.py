@@ -61,6 +61,33 @@ def purge(nodes: LocalCluster) -> None:
     wait_until(lambda: re.search(r"MEMORY PURGE gave \d+ MB back", log(nodes)), 10, "the log says so")
 
 
+@suite.test
+def drained_backlog(nodes: LocalCluster) -> None:
+    """the memory of a drained backlog returns to the system without MEMORY PURGE"""
+    with cluster(1, ["durability=periodic"]) as alone:
+        client = plain(alone)
+
+        def resident() -> int:
+            return int(client.info("memory")["used_memory_rss"])
+
+        # The keys between the jobs keep the heap from shrinking at its end.
+        for number in range(200):
+            client.eval("for i = 1, 64 do redis.call('RPUSH', KEYS[1], string.rep('j', 16000)) end", 1, "jobs")
+            client.set(f"session{number}", "s" * 16000)
+        before = resident()
+        while client.llen("jobs"):
+            client.ltrim("jobs", 500, -1)
+        wait_until(lambda: resident() < before - (100 << 20), 60, "the process is smaller")
+
+
+@suite.test
+def compact_sessions(nodes: LocalCluster) -> None:
+    """a hash with one long value stays compact"""
+    client = plain(nodes)
+    client.hset("session", mapping={"user": 12345, "agent": "M" * 120, "ip": "10.1.2.3", "csrf": "c" * 32, "at": 1700000000})
+    assert client.object("encoding", "session") == b"listpack" and client.memory_usage("session") < 320
+
+
 def main() -> None:
     with cluster(3) as nodes:
         suite.check_all(nodes)

@@ -126,9 +126,9 @@ class Spread(Plain):
 
 def prepare(port, unit):
     with RawClient("127.0.0.1", port) as client:
-        # Some units leave a small maxmemory behind, or latency-tracking off.
+        # Some units leave a small maxmemory behind, or latency-tracking off. Others expect Redis's limit for compact hashes.
         assert client.run("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", "noeviction",
-                          "latency-tracking", "yes") == b"+OK\r\n"
+                          "latency-tracking", "yes", "hash-max-listpack-value", 64) == b"+OK\r\n"
         # It waits for used_memory to fall below twice that of the empty server, which is 0 here. Scripts count, and stay.
         if unit == "lazyfree":
             assert client.run("SCRIPT", "LOAD", "return 1" + " " * 20_000).startswith(b"$40")

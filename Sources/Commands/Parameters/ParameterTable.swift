@@ -108,9 +108,11 @@ package enum ParameterTable {
                 "Maximum fields of a compact hash (capped at 1024 and 128 KiB). A hash with field TTLs is never "
                 + "compact."),
         Parameter(
-            "hash-max-listpack-value", alias: "hash-max-ziplist-value", .memory(bytes), "64",
+            "hash-max-listpack-value", alias: "hash-max-ziplist-value", .memory(bytes), "1024",
             .works,
-            note: "Maximum bytes per field or value of a compact hash (capped at 4096)."),
+            note:
+                "Maximum bytes per field or value of a compact hash (capped at 4096). Redis has 64."
+        ),
         Parameter(
             "set-max-intset-entries", .integer(size), "512", .works,
             note: "Maximum members of a compact integer set (capped at 1024)."),

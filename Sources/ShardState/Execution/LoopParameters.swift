@@ -22,7 +22,8 @@ package struct LoopParameters: Equatable, Sendable {
     package init(
         idleSeconds: Int = 0, keepAliveSeconds: Int = 300, slowMicroseconds: Int = 10_000,
         slowLogCount: Int = 128, accessLogCount: Int = 128, latencyMilliseconds: Int = 0,
-        tracksLatency: Bool = true, compactLimits: CompactLimits = CompactLimits(),
+        tracksLatency: Bool = true,
+        compactLimits: CompactLimits = CompactLimits(itemByteCount: 1024),
         scriptWorkLimit: UInt32 = ScriptTerms.usualWorkLimit, busyMilliseconds: Int = 5000,
         streamNodeSize: StreamNodeSize = StreamNodeSize.standard
     ) {
