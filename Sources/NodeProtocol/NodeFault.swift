@@ -142,6 +142,10 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case loanedKeyEvicted
     /// A pipeline doesn't wait for a read-only transaction with a script.
     case readScriptOvertaken
+    /// No write is admitted to the queue reserve.
+    case reserveStaysClosed
+    /// Producers are admitted to the queue reserve like workers.
+    case producersUseReserve
     /// The wait of a closed connection ends with the next tick, behind later writes.
     case closedWaiterServed
     /// Writes are not held for a cancelled blocking request that isn't applied yet.

@@ -17,7 +17,8 @@ extension Replicas {
         using services: inout LoopServices
     ) -> (room: Room, memory: ScriptTerms.Memory)? {
         guard shards[index].view.level >= ApplyLevel.queueReserve,
-            mayHaveReserve || shards[index].local.memory.hasQuota
+            mayHaveReserve || shards[index].local.memory.hasQuota,
+            services.settings.fault != .reserveStaysClosed
         else { return nil }
         let claim = services.executor.reserveClaim(
             of: row, request, on: shards[index].ownedMachine, in: database,
@@ -27,6 +28,9 @@ extension Replicas {
             self.room(
                 for: claim, byteCount: byteCount, growth: growth, in: database, of: index,
                 patience: patience, now: now)
+        }
+        if services.settings.fault == .producersUseReserve {
+            return room(for: .worker).map { ($0, .available) }
         }
         guard claim != .producer else {
             guard services.connections[session].requeueCredit.allowsPush(now: now.boot),

@@ -126,6 +126,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case eventsOvertakeCustody = "events-overtake-custody"
     case loanedKeyEvicted = "loaned-key-evicted"
     case readScriptOvertaken = "read-script-overtaken"
+    case reserveStaysClosed = "reserve-stays-closed"
+    case producersUseReserve = "producers-use-reserve"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -152,6 +154,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
             .freshnessUnapplied, .staleReadMissesOwnWrite, .wakingRenewsLease,
             .sleepsThroughSilence, .capturedEventLost, .capturedEventRepeated,
+            .reserveStaysClosed, .producersUseReserve,
         ]
         let ofFailovers: [Self] = [
             .attemptNotPinned, .attemptNotFenced, .settledEarly, .receiptFloorIgnored,
@@ -282,6 +285,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .eventsOvertakeCustody: "a key's notifications from two shards overtake each other"
         case .loanedKeyEvicted: "eviction takes lent and borrowed keys"
         case .readScriptOvertaken: "a write overtakes a read-only transaction with a script"
+        case .reserveStaysClosed: "the consumers of a full queue get no reserve"
+        case .producersUseReserve: "the producers of a full queue use up the reserve"
         case .waitersStayWithParent: "requests go on waiting in a shard whose child has their keys"
         case .childHeardLate: "subscribers miss the first messages of a child"
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
@@ -425,6 +430,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .eventsOvertakeCustody: .node(.eventsOvertakeCustody)
         case .loanedKeyEvicted: .node(.loanedKeyEvicted)
         case .readScriptOvertaken: .node(.readScriptOvertaken)
+        case .reserveStaysClosed: .node(.reserveStaysClosed)
+        case .producersUseReserve: .node(.producersUseReserve)
         case .waitersStayWithParent: .node(.waitersStayWithParent)
         case .childHeardLate: .node(.childHeardLate)
         case .closedWaiterServed: .node(.closedWaiterServed)

@@ -79,6 +79,11 @@ struct Drills {
         key = "capture"
         CaptureDrill(self).run()
         disconnect(producer)
+        guard world.isFaultless else { return }
+        key = "backlog"
+        var fullQueue = FullQueueDrill(self)
+        fullQueue.run()
+        disconnect(producer)
     }
 
     // MARK: Drills
