@@ -57,6 +57,20 @@ import Testing
         expect(bytes.suffix(6), equals: [131, 1, 0, 0, 0, 65])
     }
 
+    @Test("a hold and its release are read as written", arguments: [true, false])
+    func hold(isHeld: Bool) throws {
+        var bytes = ForwardFrame.begin(loop: 0, incarnation: 0)
+        ForwardFrame.append(hold: isHeld, to: &bytes)
+        let item: [UInt8] = [26] + [UInt8](repeating: 0, count: 12) + [isHeld ? 1 : 0]
+        expect(Array(bytes[ForwardFrame.headerByteCount...]), equals: item)
+        var reader = try ForwardReader(bytes)
+        var found: [Bool?] = []
+        while let item = try reader.next() {
+            if case .hold(let value) = item { found.append(value) } else { found.append(nil) }
+        }
+        expect(found, equals: [isHeld])
+    }
+
     @Test("behind 4 GiB of a reply its parts are numbered from 1 again, and only the first has 0")
     func positions() {
         let most = Int(UInt32.max)

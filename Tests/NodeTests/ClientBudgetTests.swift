@@ -1,0 +1,105 @@
+import Expectations
+import Primitives
+import Testing
+
+@testable import Sessions
+@testable import ShardState
+
+private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: milliseconds) }
+
+@Suite("The budget of client buffers") struct ClientBudgetTests {
+    private typealias Use = ClientBudget.Use
+
+    /// A budget of 100,000 bytes with these clients. Each was recorded a millisecond after the last.
+    private func makeBudget(_ uses: [Use], sparesLargest: Bool = false) -> ClientBudget {
+        var budget = ClientBudget()
+        budget.setLimit(100_000, sparesLargest: sparesLargest)
+        for index in uses.indices {
+            budget.record(uses[index], of: SessionIndex(index), now: at(index))
+        }
+        return budget
+    }
+
+    private func unread(_ byteCount: Int, delivered: Int = 0) -> Use {
+        Use(replyByteCount: byteCount, deliveredByteCount: delivered, isOutputUnread: true)
+    }
+
+    private func closed(_ budget: ClientBudget, after milliseconds: Int, favoring: Int? = nil)
+        -> [Int]
+    {
+        var budget = budget
+        return budget.takeStalled(now: at(milliseconds)) { $0.rawValue == favoring ? 5 : 1 }
+            .map(\.index.rawValue)
+    }
+
+    @Test("holds only the direction that has more than half of it") func directions() {
+        let writers = makeBudget([Use(requestByteCount: 80_000), unread(30_000)])
+        expect(writers.holdsRequests && !writers.holdsReplies)
+        var readers = makeBudget([Use(requestByteCount: 30_000), unread(80_000)])
+        expect(readers.holdsReplies && !readers.holdsRequests)
+        readers.record(unread(70_000), of: SessionIndex(1), now: at(2))
+        expect(!readers.isExceeded)
+    }
+
+    @Test("doesn't count small clients, nor the largest if it is automatic") func exemptions() {
+        expect(!makeBudget(Array(repeating: unread(16 << 10), count: 50)).isExceeded)
+        expect(!makeBudget([unread(1 << 30), unread(100_000)], sparesLargest: true).isExceeded)
+        expect(makeBudget([unread(1 << 30), unread(100_001)], sparesLargest: true).holdsReplies)
+    }
+
+    @Test("admits held requests in turn, and the next when one falls silent") func admission() {
+        var budget = makeBudget(
+            Array(repeating: Use(requestByteCount: 40_000, isHeld: true), count: 3))
+        func held(after milliseconds: Int) -> [Int] {
+            budget.review(now: at(milliseconds))
+            return (0..<3).filter { budget.holdsInput(of: SessionIndex($0)) }
+        }
+        expect(held(after: 5), equals: [1, 2])
+        expect(held(after: 19), equals: [1, 2])
+        expect(held(after: 20), equals: [2])
+        // The admitted ones now have more than half of the budget.
+        expect(held(after: 1000), equals: [2])
+    }
+
+    @Test("closes the longest stalled clients, and no more than it must") func stalls() {
+        var budget = makeBudget(Array(repeating: unread(34_000), count: 3))
+        expect(closed(budget, after: 1500), equals: [])
+        expect(closed(budget, after: 2100), equals: [0])
+        expect(closed(budget, after: 2100, favoring: 0), equals: [1])
+        budget.record(unread(34_000, delivered: 1), of: SessionIndex(0), now: at(2000))
+        budget.record(unread(34_000), of: SessionIndex(1), now: at(2000))
+        expect(closed(budget, after: 2100), equals: [1])
+    }
+
+    @Test("has less patience with a large excess, and closes no client that it holds")
+    func patience() {
+        expect(closed(makeBudget([unread(200_000)]), after: 249), equals: [])
+        expect(closed(makeBudget([unread(200_000)]), after: 250), equals: [0])
+        let writers = makeBudget([
+            Use(requestByteCount: 200_000, isHeld: true),
+            Use(requestByteCount: 200_000, isInputAwaited: true), unread(20_000),
+        ])
+        expect(closed(writers, after: 2000), equals: [])
+        expect(closed(writers, after: 9000), equals: [1])
+    }
+
+    @Test("renews its hold on leaders' replies, and releases it once") func asking() {
+        var holds = ReplyHolds()
+        let wishes = [(0, false), (1, true), (100, true), (101, true), (102, false), (900, false)]
+        let told = wishes.filter { holds.update(wantsHold: $0.1, now: at($0.0)) }
+        expect(told.map(\.0), equals: [1, 101, 102])
+        expect(holds.isIdle)
+    }
+
+    @Test("a leader holds replies until the release, or a second after the last renewal")
+    func holding() {
+        var holds = ReplyHolds()
+        let origins = (0..<3).map { ForwardOrigin.Key(node: NodeID(1), loop: $0) }
+        for origin in origins { holds.receive(isHeld: true, from: origin, now: at(0)) }
+        holds.receive(isHeld: false, from: origins[0], now: at(1))
+        holds.receive(isHeld: true, from: origins[2], now: at(1))
+        expect(origins.map(holds.isHeld), equals: [false, true, true])
+        expect(!holds.update(wantsHold: false, now: at(1000)))
+        expect(origins.map(holds.isHeld), equals: [false, false, true])
+    }
+}
