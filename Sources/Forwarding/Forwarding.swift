@@ -334,6 +334,7 @@ package struct Forwarding: ~Copyable {
         let received = clients[session].channels[channel].partialReply.count
         guard ForwardFrame.position(received) == before else { return }
         if before > 0 || after > 0 {
+            services.connections.noteArriving(byteCount: 0, for: session)
             clients[session].channels[channel].partialReply.append(copying: bytes)
         }
         guard after == 0 else { return }

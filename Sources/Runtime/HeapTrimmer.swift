@@ -4,7 +4,7 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// Gives free memory back to the system (`MEMORY PURGE`), on a thread of its own.
+/// Gives free memory back to the system (`MEMORY PURGE`, or a drained backlog), on a thread of its own.
 ///
 /// A loop goes on meanwhile, until it needs a block from the heap that the allocator has locked for this. So the thread
 /// has the usual priority.
@@ -21,7 +21,7 @@ final class HeapTrimmer: Sendable {
             }.detach()
         } catch {
             isRunning.store(false, ordering: .relaxed)
-            log(.warning, "MEMORY PURGE can't begin: \(error)")
+            log(.warning, "can't return free memory to the system: \(error)")
         }
     }
 
@@ -32,6 +32,6 @@ final class HeapTrimmer: Sendable {
         guard let before, let after = ProcessUsage.current() else { return }
         let megabytes = (before.residentByteCount - after.residentByteCount) >> 20
         guard megabytes > 0 else { return }
-        log(.info, "MEMORY PURGE gave \(megabytes) MB back to the system in \(milliseconds) ms")
+        log(.info, "returned \(megabytes) MB of free memory to the system in \(milliseconds) ms")
     }
 }

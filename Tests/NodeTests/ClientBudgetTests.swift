@@ -15,7 +15,8 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         var budget = ClientBudget()
         budget.setLimit(100_000, sparesLargest: sparesLargest)
         for index in uses.indices {
-            budget.record(uses[index], of: SessionIndex(index), now: at(index))
+            budget.record(uses[index], of: SessionIndex(index))
+            budget.review(now: at(index))
         }
         return budget
     }
@@ -28,7 +29,7 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         -> [Int]
     {
         var budget = budget
-        return budget.takeStalled(now: at(milliseconds)) { $0.rawValue == favoring ? 5 : 1 }
+        return budget.takeStalled(now: at(milliseconds)) { $0.rawValue == favoring }
             .map(\.index.rawValue)
     }
 
@@ -37,7 +38,7 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(writers.holdsRequests && !writers.holdsReplies)
         var readers = makeBudget([Use(requestByteCount: 30_000), unread(80_000)])
         expect(readers.holdsReplies && !readers.holdsRequests)
-        readers.record(unread(70_000), of: SessionIndex(1), now: at(2))
+        readers.record(unread(70_000), of: SessionIndex(1))
         expect(!readers.isExceeded)
     }
 
@@ -48,15 +49,17 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
     }
 
     @Test("admits held requests in turn, and the next when one falls silent") func admission() {
-        var budget = makeBudget(
-            Array(repeating: Use(requestByteCount: 40_000, isHeld: true), count: 3))
+        var budget = makeBudget([])
+        for index in 0..<3 {
+            budget.record(Use(requestByteCount: 40_000, isHeld: true), of: SessionIndex(index))
+        }
         func held(after milliseconds: Int) -> [Int] {
             budget.review(now: at(milliseconds))
             return (0..<3).filter { budget.holdsInput(of: SessionIndex($0)) }
         }
         expect(held(after: 5), equals: [1, 2])
-        expect(held(after: 19), equals: [1, 2])
-        expect(held(after: 20), equals: [2])
+        expect(held(after: 24), equals: [1, 2])
+        expect(held(after: 25), equals: [2])
         // The admitted ones now have more than half of the budget.
         expect(held(after: 1000), equals: [2])
     }
@@ -66,15 +69,31 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(closed(budget, after: 1500), equals: [])
         expect(closed(budget, after: 2100), equals: [0])
         expect(closed(budget, after: 2100, favoring: 0), equals: [1])
-        budget.record(unread(34_000, delivered: 1), of: SessionIndex(0), now: at(2000))
-        budget.record(unread(34_000), of: SessionIndex(1), now: at(2000))
+        budget.record(unread(34_000, delivered: 1), of: SessionIndex(0))
+        budget.record(unread(34_000), of: SessionIndex(1))
+        budget.review(now: at(2000))
         expect(closed(budget, after: 2100), equals: [1])
     }
 
-    @Test("has less patience with a large excess, and closes no client that it holds")
+    @Test("has less patience with a subscriber that falls behind, and none is lost in a long turn")
+    func messages() {
+        var subscriber = unread(100_000)
+        var budget = makeBudget([subscriber])
+        (subscriber.replyByteCount, subscriber.pushByteCount) = (200_000, 200_000)
+        budget.record(subscriber, of: SessionIndex(0))
+        expect(closed(budget, after: 249), equals: [])
+        expect(closed(budget, after: 250), equals: [0])
+        subscriber.deliveredByteCount = 1
+        budget.record(subscriber, of: SessionIndex(0))
+        subscriber.pushByteCount += 1
+        budget.record(subscriber, of: SessionIndex(0))
+        budget.review(now: at(900))
+        expect(closed(budget, after: 900), equals: [])
+    }
+
+    @Test("has its usual patience with readers, and closes no writer that it holds")
     func patience() {
-        expect(closed(makeBudget([unread(200_000)]), after: 249), equals: [])
-        expect(closed(makeBudget([unread(200_000)]), after: 250), equals: [0])
+        expect(closed(makeBudget([unread(900_000)]), after: 1999), equals: [])
         let writers = makeBudget([
             Use(requestByteCount: 200_000, isHeld: true),
             Use(requestByteCount: 200_000, isInputAwaited: true), unread(20_000),

@@ -26,8 +26,8 @@ OVERHEAD = 64 * MIB
 # Replicas keep this much of recent messages.
 RETAINED_MESSAGES = 32 * MIB
 CROWD = 200
-# How long a client stalls that must not be closed: longer than the second after which it could be.
-STALL_SECONDS = 2
+# How long a client stalls that must not be closed: longer than the 2 s after which it could be.
+STALL_SECONDS = 2.5
 ENTRIES = ["leader", "follower", "proxy"]
 TOO_MANY = "-ERR max number of clients reached"
 SPARE_CONNECTIONS = 16
@@ -212,6 +212,35 @@ def test_prompt_clients_with_large_values_are_never_closed(server):
     with concurrent.futures.ThreadPoolExecutor(len(exchanges)) as pool:
         assert all(pool.map(exchange, [server.connect() for _ in exchanges], exchanges))
     assert observer.info("evicted_clients") == evicted
+
+
+@pytest.mark.parametrize("entry", ENTRIES)
+def test_clients_may_send_whole_pipelines_before_they_read(server):
+    observer = server.connect()
+    set_budget(observer, "auto")
+    evicted = observer.info("evicted_clients")
+    value, count = b"v" * 100_000, 400
+    pipeline = (request(["SET", "page", value]) + request(["GET", "page"])) * count
+
+    def exchange(client):
+        client.send_raw(pipeline)
+        return sum(value in client.reply() for _ in range(2 * count))
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(exchange, [server.connect() for _ in range(4)])) == [count] * 4
+    assert observer.info("evicted_clients") == evicted
+
+
+def test_a_short_pause_does_not_close_readers_far_above_the_budget(server):
+    set_budget(server.connect(), "auto")
+    page = store(server.connect(), 150 * MIB)
+    readers = [server.connect(), server.connect()]
+    for reader in readers:
+        reader.send("GET", "page")
+    wait_until(lambda: len(select.select([reader.socket for reader in readers], [], [], 0)[0]) == 2, 20, "both replies begin")
+    time.sleep(0.1)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        assert all(pool.map(lambda reader: reader.reply() == page, readers))
 
 
 @pytest.mark.parametrize("entry", ENTRIES)

@@ -58,7 +58,7 @@ def purge(nodes: LocalCluster) -> None:
     before = resident()
     assert client.memory_purge()
     wait_until(lambda: resident() < before - (100 << 20), 10, "the process is smaller")
-    wait_until(lambda: re.search(r"MEMORY PURGE gave \d+ MB back", log(nodes)), 10, "the log says so")
+    wait_until(lambda: re.search(r"returned \d+ MB of free memory", log(nodes)), 10, "the log says so")
 
 
 @suite.test

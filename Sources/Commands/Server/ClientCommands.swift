@@ -109,7 +109,6 @@ enum ClientCommands {
                 "Keeps the connection from being closed when memory is short.",
                 since: "7.0.0", group: .connection, complexity: "O(1)",
                 flags: [.admin, .noScript, .loading, .stale],
-                differs: "Has no effect: clients are never evicted under memory pressure.",
                 does: .server(.brief), body: .session(.client)),
             Command(
                 "CLIENT NO-TOUCH <enabled: ON | OFF>",

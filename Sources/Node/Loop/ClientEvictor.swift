@@ -33,7 +33,7 @@ struct ClientEvictor {
     /// Called with each tick, and with each turn while ``Connections/probesReplies`` or the budget is exceeded.
     @inline(never)
     mutating func review(now: Instant, _ services: inout LoopServices) {
-        services.connections.reviewBudget(now: now)
+        services.connections.reviewBudget(now: now, into: &services.outbox)
         if services.connections.budget.isExceeded, !services.stalls.isRecovering(now: now) {
             closeStalled(now: now, &services)
         }
@@ -48,10 +48,12 @@ struct ClientEvictor {
     }
 
     private mutating func closeStalled(now: Instant, _ services: inout LoopServices) {
-        let rows = services.executor.table.rows
+        let (rows, commands) = (services.executor.table.rows, services.executor.table.commands)
         // The unsent reply to a pop is the only copy of its job.
         let stalled = services.connections.takeStalledHolders {
-            $0 >= 0 && rows[$0].handsOut ? 5 : 1
+            $0 >= 0
+                && (rows[$0].handsOut || rows[$0].mayRunScript
+                    || commands[$0].sessionCommand == .exec)
         }
         for (index, byteCount) in stalled {
             services.statistics.evictedClients += 1

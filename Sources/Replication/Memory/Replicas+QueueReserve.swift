@@ -18,11 +18,11 @@ extension Replicas {
     ) -> (room: Room, memory: ScriptTerms.Memory)? {
         guard shards[index].view.level >= ApplyLevel.queueReserve,
             mayHaveReserve || shards[index].local.memory.hasQuota,
-            services.settings.fault != .reserveStaysClosed
+            services.settings.fault != .reserveStaysClosed,
+            let claim = services.executor.reserveClaim(
+                of: row, request, on: shards[index].ownedMachine, in: database,
+                now: shards[index].appliedStamp)
         else { return nil }
-        let claim = services.executor.reserveClaim(
-            of: row, request, on: shards[index].ownedMachine, in: database,
-            now: shards[index].appliedStamp)
         let patience = services.settings.memoryPatienceMilliseconds
         func room(for claim: ReserveClaim) -> Room? {
             self.room(

@@ -12,19 +12,26 @@ package struct ClientBudget: Sendable {
     package static var smallByteCount: Int { 16 << 10 }
     private static var patienceMilliseconds: Int { 2000 }
     private static var leastPatienceMilliseconds: Int { 20 }
+    /// How much longer a client may stall if the node holds its input, or if it may have taken a job.
+    private static var leniency: Int { 5 }
 
     /// The state of a client's buffers.
     struct Use: Sendable {
         var requestByteCount = 0
         var replyByteCount = 0
+        /// The part of the replies that it has not asked for.
+        var pushByteCount = 0
         /// All bytes so far in each direction, which show progress.
         var receivedByteCount = 0
         var deliveredByteCount = 0
         /// Whether the node waits for the client to send, or to read.
         var isInputAwaited = false
         var isOutputUnread = false
-        /// Whether the budget keeps its input from being read.
+        /// Whether its input is not being read, although it may have more to send.
         var isHeld = false
+
+        /// Many clients read only when they have sent their whole pipeline.
+        fileprivate var maySend: Bool { isInputAwaited || isHeld || isOutputUnread }
 
         var isSmall: Bool { max(requestByteCount, replyByteCount) <= ClientBudget.smallByteCount }
     }
@@ -34,9 +41,11 @@ package struct ClientBudget: Sendable {
         var isListed = false
         /// Whether its present request may be read although the budget is exceeded.
         var isAdmitted = false
-        /// When it last made progress, or had none to make.
-        var receivedAt = Instant.zero
-        var deliveredAt = Instant.zero
+        /// The first review after it last made progress, or had none to make; `nil` until that review.
+        var receivedAt: Instant?
+        var deliveredAt: Instant?
+        /// Whether messages have piled up since it last read.
+        var isFallingBehind = false
     }
 
     private struct Pool: Sendable {
@@ -77,7 +86,7 @@ package struct ClientBudget: Sendable {
     }
 
     /// Updates a client's account. A small use closes it.
-    mutating func record(_ use: Use, of index: SessionIndex, now: Instant) {
+    mutating func record(_ use: Use, of index: SessionIndex) {
         while accounts.count <= index.rawValue { accounts.append(Account()) }
         let use = use.isSmall ? Use() : use
         var account = accounts[index.rawValue]
@@ -85,11 +94,16 @@ package struct ClientBudget: Sendable {
         requests.replace(former.requestByteCount, by: use.requestByteCount)
         replies.replace(former.replyByteCount, by: use.replyByteCount)
         if use.requestByteCount < former.requestByteCount { account.isAdmitted = false }
-        if !former.isInputAwaited || use.receivedByteCount != former.receivedByteCount {
-            account.receivedAt = now
-        }
-        if !former.isOutputUnread || use.deliveredByteCount != former.deliveredByteCount {
-            account.deliveredAt = now
+        let hasReceived = use.receivedByteCount != former.receivedByteCount
+        if hasReceived || !former.isInputAwaited && use.isInputAwaited { account.receivedAt = nil }
+        let isSendingPipeline =
+            hasReceived && use.requestByteCount > former.requestByteCount && use.pushByteCount == 0
+        if !former.isOutputUnread || use.deliveredByteCount != former.deliveredByteCount
+            || isSendingPipeline
+        {
+            (account.deliveredAt, account.isFallingBehind) = (nil, false)
+        } else if use.pushByteCount > former.pushByteCount {
+            account.isFallingBehind = true
         }
         if !account.isListed, !use.isSmall {
             account.isListed = true
@@ -104,20 +118,27 @@ package struct ClientBudget: Sendable {
         (requests.largestByteCount, replies.largestByteCount) = (0, 0)
         var (keptCount, admittedByteCount, isArriving) = (0, 0, false)
         var next: SessionIndex?
+        var largestAdmitted: (index: SessionIndex, byteCount: Int)?
         for position in holders.indices {
             let index = holders[position]
-            let account = accounts[index.rawValue]
+            var account = accounts[index.rawValue]
             guard !account.use.isSmall else {
                 accounts[index.rawValue] = Account()
                 continue
             }
+            let receivedAt = account.receivedAt ?? now
+            (account.receivedAt, account.deliveredAt) = (receivedAt, account.deliveredAt ?? now)
+            accounts[index.rawValue] = account
             holders[keptCount] = index
             keptCount += 1
             requests.largestByteCount = max(requests.largestByteCount, account.use.requestByteCount)
             replies.largestByteCount = max(replies.largestByteCount, account.use.replyByteCount)
-            if account.isAdmitted, account.use.isInputAwaited || account.use.isHeld {
+            if account.isAdmitted, account.use.maySend {
                 admittedByteCount += account.use.requestByteCount
-                let silence = now.milliseconds(since: account.receivedAt)
+                if account.use.requestByteCount > largestAdmitted?.byteCount ?? 0 {
+                    largestAdmitted = (index, account.use.requestByteCount)
+                }
+                let silence = now.milliseconds(since: receivedAt)
                 if silence < Self.leastPatienceMilliseconds { isArriving = true }
             } else if account.use.isHeld, next == nil {
                 next = index
@@ -129,33 +150,40 @@ package struct ClientBudget: Sendable {
                 == holders.reduce(0) { $0 + accounts[$1.rawValue].use.requestByteCount },
             "the pool of requests is not the sum of the accounts")
         compareWithLimit()
+        // Clients that were admitted while the others were silent may all have gone on since.
+        if let largestAdmitted, admittedByteCount - largestAdmitted.byteCount > limit {
+            for index in holders
+            where index != largestAdmitted.index && accounts[index.rawValue].use.maySend {
+                accounts[index.rawValue].isAdmitted = false
+            }
+        }
         // Whole requests that wait for their shard will make room, and admitting more would only lengthen that line.
         guard let next, !isArriving, admittedByteCount <= limit / 2, waitingByteCount <= limit / 2
         else { return }
-        accounts[next.rawValue].isAdmitted = true
+        (accounts[next.rawValue].isAdmitted, accounts[next.rawValue].receivedAt) = (true, now)
     }
 
-    /// Closes the accounts of stalled clients, the longest stalled first, until the budget is met. `patienceFactor` favors some clients.
-    mutating func takeStalled(now: Instant, patienceFactor: (SessionIndex) -> Int) -> [(
+    /// Closes the accounts of stalled clients, the longest stalled first, until the budget is met.
+    mutating func takeStalled(now: Instant, mayHoldJob: (SessionIndex) -> Bool) -> [(
         index: SessionIndex, byteCount: Int
     )] {
-        // Messages and the replies to writes can't wait, so patience falls with the cube of the excess.
+        // Messages can't wait, so the patience with a client that falls behind them shrinks with the cube of the excess.
         let excess = max(1, Double(counted(replies)) / Double(max(1, limit)))
-        let outputPatience = max(
+        let messagePatience = max(
             Self.leastPatienceMilliseconds,
             Int(Double(Self.patienceMilliseconds) / (excess * excess * excess)))
         var stalled: [(index: SessionIndex, since: Instant)] = []
         for index in holders {
             let account = accounts[index.rawValue]
-            if account.use.isOutputUnread,
-                now.milliseconds(since: account.deliveredAt) >= outputPatience
-                    * patienceFactor(index)
-            {
-                stalled.append((index, account.deliveredAt))
+            let (receivedAt, deliveredAt) = (account.receivedAt ?? now, account.deliveredAt ?? now)
+            var patience = account.isFallingBehind ? messagePatience : Self.patienceMilliseconds
+            if account.use.isHeld || mayHoldJob(index) { patience *= Self.leniency }
+            if account.use.isOutputUnread, now.milliseconds(since: deliveredAt) >= patience {
+                stalled.append((index, deliveredAt))
             } else if account.use.isInputAwaited,
-                now.milliseconds(since: account.receivedAt) >= Self.patienceMilliseconds
+                now.milliseconds(since: receivedAt) >= Self.patienceMilliseconds
             {
-                stalled.append((index, account.receivedAt))
+                stalled.append((index, receivedAt))
             }
         }
         var closed: [(index: SessionIndex, byteCount: Int)] = []
@@ -166,7 +194,7 @@ package struct ClientBudget: Sendable {
                     || holdsRequests && use.requestByteCount > Self.smallByteCount
             else { continue }
             closed.append((index, use.requestByteCount + use.replyByteCount))
-            record(Use(), of: index, now: now)
+            record(Use(), of: index)
         }
         return closed
     }
@@ -175,7 +203,7 @@ package struct ClientBudget: Sendable {
     private var waitingByteCount: Int {
         holders.reduce(0) { sum, index in
             let account = accounts[index.rawValue]
-            let isWaiting = account.isAdmitted && !account.use.isInputAwaited && !account.use.isHeld
+            let isWaiting = account.isAdmitted && !account.use.maySend
             return isWaiting ? sum + account.use.requestByteCount : sum
         }
     }

@@ -6,15 +6,21 @@ extension Connections {
     /// Counts a client's buffers again.
     @inline(never)
     package mutating func recount(_ index: SessionIndex) {
+        // A failover or a lost link abandons replies in the middle.
+        if sessions[index].hasNoPendingReplies
+            || budgetTime.milliseconds(since: sessions[index].arrivingAt) > abandonedMilliseconds
+        {
+            sessions[index].arrivingByteCount = 0
+        }
         let use = sessions[index].bufferUse
         guard sessions[index].isBudgeted || !use.isSmall else { return }
         sessions[index].isBudgeted = !use.isSmall
-        budget.record(use, of: index, now: budgetTime)
+        budget.record(use, of: index)
         if budget.holdsReplies { probesReplies = true }
     }
 
-    /// Recounts all holders, and lets those go on whose output need no longer wait.
-    package mutating func reviewBudget(now: Instant) {
+    /// Recounts all holders, and lets those go on that need no longer wait.
+    package mutating func reviewBudget(now: Instant, into outbox: inout Outbox) {
         budgetTime = now
         for index in budget.holders { recount(index) }
         budget.review(now: now)
@@ -22,22 +28,32 @@ extension Connections {
         outputPauseByteCount =
             budget.holdsReplies ? ClientBudget.smallByteCount : usualPauseByteCount
         if former < outputPauseByteCount { for index in budget.holders { wake(index) } }
+        for index in budget.holders
+        where sessions[index].isPaused && sessions[index].unsentByteCount > 0
+            && sessions[index].waitReason != nil && !sessions[index].isClosing
+        {
+            resumeInput(of: index, into: &outbox)
+        }
     }
 
     /// The clients that must be closed to meet the budget, and what each holds.
-    package mutating func takeStalledHolders(patienceFactor: (_ lastCommand: Int) -> Int) -> [(
+    package mutating func takeStalledHolders(mayHoldJob: (_ lastCommand: Int) -> Bool) -> [(
         index: SessionIndex, byteCount: Int
     )] {
         var budget = exchange(&self.budget, with: ClientBudget())
         let stalled = budget.takeStalled(now: budgetTime) {
-            patienceFactor(sessions[$0].client?.lastCommand ?? -1)
+            mayHoldJob(sessions[$0].client?.lastCommand ?? -1)
         }
         self.budget = budget
         return stalled
     }
 
-    /// A forwarded reply of this size has begun to arrive in parts, or with a negative size has ended.
+    /// A part of a forwarded reply has arrived. `byteCount` is the reply's size with its first part, and the negative size with its last.
     package mutating func noteArriving(byteCount: Int, for index: SessionIndex) {
+        if budgetTime.milliseconds(since: sessions[index].arrivingAt) > abandonedMilliseconds {
+            sessions[index].arrivingByteCount = 0
+        }
+        sessions[index].arrivingAt = budgetTime
         sessions[index].arrivingByteCount = max(0, sessions[index].arrivingByteCount + byteCount)
         recount(index)
     }
@@ -57,13 +73,18 @@ extension Session {
         guard isOpen, hasSocket, client?.isEvictionExempt == false, client?.isExporting == false
         else { return ClientBudget.Use() }
         let isAnswered = hasNoPendingReplies
+        // Replies that wait behind an earlier one are left out: holding that one for their sake would never end.
         return ClientBudget.Use(
             requestByteCount: input.count + transaction.byteCount
                 + (isAnswered ? 0 : forwardedByteCount),
-            replyByteCount: output.count + replies.heldByteCount
-                + (isAnswered ? 0 : arrivingByteCount),
+            replyByteCount: output.count + replies.chunks.byteCount + arrivingByteCount,
+            pushByteCount: unreadPushByteCount,
             receivedByteCount: receivedByteCount, deliveredByteCount: deliveredByteCount,
             isInputAwaited: waitReason == nil && isAnswered && !hasInputEnded,
-            isOutputUnread: unsentByteCount > 0, isHeld: waitReason == .requestMemory)
+            isOutputUnread: unsentByteCount > 0,
+            isHeld: waitReason == .requestMemory || isPaused && unsentByteCount > 0)
     }
 }
+
+/// After this long without a part, a forwarded reply no longer counts as arriving.
+private let abandonedMilliseconds = 1000

@@ -126,9 +126,6 @@ extension Connections {
                 sendToOrigin(sequence, of: index, into: &outbox)
             } else {
                 sessions[index].replies.store(writer.buffer, sequence: sequence)
-                if sessions[index].replies.readyByteCount > ClientBudget.smallByteCount {
-                    recount(index)
-                }
             }
         }
         writer.buffer.removeAll()

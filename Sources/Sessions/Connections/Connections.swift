@@ -264,8 +264,12 @@ package struct Connections: ~Copyable {
     /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
     /// A wait for a read index is too short to be worth two system calls.
     private func mayStillSend(_ index: SessionIndex) -> Bool {
-        if budget.holdsRequests, sessions[index].input.count > ClientBudget.smallByteCount {
-            return false
+        if budget.isExceeded, sessions[index].isBudgeted {
+            // Its replies may not pile up now, so the rest of its pipeline must.
+            if sessions[index].unsentByteCount > 0 { return !budget.holdsInput(of: index) }
+            if budget.holdsRequests, sessions[index].input.count > ClientBudget.smallByteCount {
+                return false
+            }
         }
         if sessions[index].waitReason == .readIndex {
             return sessions[index].input.count < longInputByteCount

@@ -142,8 +142,9 @@ package struct Session: ~Copyable, Sendable {
     var isBudgeted = false
     /// All bytes that the socket has taken while it was counted.
     var deliveredByteCount = 0
-    /// The forwarded replies that are arriving in parts.
+    /// The forwarded replies that are arriving in parts, and when the last part came.
     var arrivingByteCount = 0
+    var arrivingAt = Instant.zero
     /// Whether the client has sent a huge pipeline without reading. Its replies may pile up further, or both ends would wait forever.
     var readsLate = false
     /// What ``unreadPushByteCount`` was after the last push.

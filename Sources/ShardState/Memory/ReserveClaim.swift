@@ -15,11 +15,14 @@ package enum ReserveClaim: Comparable, Sendable {
 
 extension CommandExecutor {
     /// Classifies a write or a transaction by the applied state. A script's claim holds unless its ``QueueTally`` contradicts it.
+    ///
+    /// - Returns: `nil` for a transaction that would be left half done if one of its scripts were rolled back.
     @inline(never)
     package func reserveClaim(
         of row: Int, _ request: borrowing Request, on machine: StateMachine,
         in database: DatabaseID, now: Int64
-    ) -> ReserveClaim {
+    ) -> ReserveClaim? {
+        var (hasScript, hasPlainWrite) = (false, false)
         var (least, requeuing) = (ReserveClaim.worker, ReserveClaim.producer)
         func add(_ row: Int, _ command: borrowing Request) {
             let keys = table.rows[row].keys
@@ -38,8 +41,9 @@ extension CommandExecutor {
             }
             let usual: ReserveClaim = isBookkeeping ? .worker : .other
             if table.rows[row].mayRunScript {
-                least = min(least, usual)
+                (least, hasScript) = (min(least, usual), true)
             } else if table.rows[row].needsMemory {
+                hasPlainWrite = true
                 if !servesWorkers(row) { least = min(least, addsToQueue ? .producer : usual) }
             } else if isPresent, removesElements(row) {
                 requeuing = max(requeuing, usual)
@@ -61,7 +65,7 @@ extension CommandExecutor {
             add(row, Request(bytes: bytes, frame: frame))
         }
         // A transaction that also removes an element puts a job back, or caps its list.
-        return max(least, requeuing)
+        return hasScript && hasPlainWrite ? nil : max(least, requeuing)
     }
 
     /// Whether a write takes due jobs from a schedule, which its client will then push to their queues.
