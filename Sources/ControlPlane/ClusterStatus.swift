@@ -56,6 +56,7 @@ package struct ClusterStatus: Equatable, Sendable {
     package var behind: [BehindStatus]
     /// Of all nodes that were heard lately.
     package var busyKeys: BusyKeys
+    package var loadSources: LoadSources
     /// Whether this node hands over what it leads, to stop then.
     package var isStopping: Bool
     /// Those that have reported to this node lately.

@@ -50,6 +50,11 @@ extension HomeCore {
                     healthByGossip(of: $0) == .alive
                         ? activity(of: $0, now: now.boot)?.busyKeys : nil
                 }),
+            loadSources: LoadSources(
+                summing: activities.keys.compactMap {
+                    activity(of: $0, now: now.boot)?.loadSources
+                },
+                count: LoadSources.shownCount),
             isStopping: drain != nil, proxies: proxyTraffic.proxies(now: now.boot))
     }
 

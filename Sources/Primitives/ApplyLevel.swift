@@ -141,6 +141,8 @@ package enum ApplyLevel {
     package static let queueReserve: UInt16 = 16
     /// A node whose clients' buffers are full asks leaders to hold large replies.
     package static let heldReplies: UInt16 = 16
+    /// Nodes report their top users, client addresses and keys.
+    package static let loadSources: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

@@ -226,3 +226,33 @@ def test_a_full_queue_is_named():
             assert client.info("martlet_memory_reserve") > 0
             page = harness.admin(node, "/metrics")[1].decode()
             assert re.search(rf'^martlet_backlog_length{{.*database="3",queue="queue:mail"}} {length}$', page, re.MULTILINE)
+
+
+def test_the_status_names_the_top_user_address_and_keys():
+    with harness.cluster(1, ["cluster.shards=1", "node.loops=2"]) as nodes, contextlib.ExitStack() as stack:
+        nodes.wait_ready()
+        node = nodes.nodes[0]
+
+        def status():
+            command = [harness.MARTLET, "cluster", "status", "--connect", f"127.0.0.1:{node['admin_port']}"]
+            return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+        clients = [stack.enter_context(Client(node["plain_port"])) for _ in range(3)]
+        clients[0].ok("ACL", "SETUSER", "reports", "on", ">pw", "~*", "+@all")
+        for client in clients:
+            wait_until(lambda: client.run("AUTH", "reports", "pw") == b"+OK\r\n", 20, "the user logs in")
+            client.ok("SELECT", 3)
+        assert "TOP USER" not in status()
+
+        def top_under_load():
+            clients[0].send_raw(b"*2\r\n$3\r\nGET\r\n$4\r\nhot\x1b\r\n*2\r\n$3\r\nGET\r\n$11\r\nsess:secret\r\n" * 2000)
+            for _ in range(4000):
+                clients[0].reply()
+            return json.loads(harness.admin(node, "/topology")[1]).get("top", {})
+
+        wait_until(lambda: sum(key["requests"] >= 1000 for key in top_under_load().get("keys", [])) == 2, 40, "two keys are hot")
+        top, text = top_under_load(), status()
+        assert {(key["key"], key["database"]) for key in top["keys"]} == {("hot\x1b", 3), ("sess:…", 3)}
+        assert (top["users"][0]["name"], top["users"][0]["connections"]) == ("reports", 3)
+        assert top["addresses"][0]["name"] == "127.0.0.1" and top["addresses"][0]["requests"] >= 2000
+        assert re.search(r"TOP USER.*\nreports +3 ", text) and "hot\\x1b" in text and "sess:secret" not in text

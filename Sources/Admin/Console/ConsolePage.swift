@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-9ID8ZM+LUkO1B73D0n0ahVbyZ2h7XoqP+ZCloMtrKd4='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-eSPaWYyQadI+nDjw0daceKjIs9LErUCyf5um3XhBGvg='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -130,6 +130,9 @@ summary { cursor: pointer; padding: 2px 0; }
     <section id="streams"></section>
     <section id="locks"></section>
   </div>
+  <section id="top-users"></section>
+  <section id="top-addresses"></section>
+  <section id="hot-keys" class="full"></section>
   <section id="slow" class="full"></section>
 </main>
 <script>
@@ -440,6 +443,27 @@ function showBusyKeys() {
   ]);
 }
 
+// MARK: Top clients and hot keys
+
+function showTopLoad() {
+  const showClients = (id, title, column, all) => show(id, all ?? [], clients => [
+    make("h2", "", title),
+    clients.length
+      ? table([[column, "key"], ["Connections", "number"], ["Buffers", "number"], ["Requests/s", "number"]],
+              clients.map(client => [
+                client.name, format(client.connections), size(client.buffers), format(client.requests)]))
+      : make("p", "faint", "No clients."),
+  ]);
+  showClients("top-users", "Top users", "User", topology.top?.users);
+  showClients("top-addresses", "Top client addresses", "Address", topology.top?.addresses);
+  show("hot-keys", topology.top?.keys ?? [], keys => [
+    make("h2", "", "Hot keys"),
+    keys.length
+      ? table([["Key", "key"], ["Requests/s", "number"]], keys.map(key => [keyName(key), format(key.requests)]))
+      : make("p", "faint", "None."),
+  ]);
+}
+
 // MARK: Job queues, memory and recovery
 
 const databaseName = database => database === undefined ? "sharded keyspace" : `database ${database}`;
@@ -741,6 +765,7 @@ async function refresh() {
     showMoves();
     showShards();
     showBusyKeys();
+    showTopLoad();
     showHistory();
     document.getElementById("prefixes").hidden = topology.cluster.database0 === "sharded";
     document.getElementById("main").hidden = false;

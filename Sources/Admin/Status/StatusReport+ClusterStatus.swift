@@ -85,6 +85,7 @@ extension StatusReport {
         problems = found.isEmpty ? nil : found
         hints = capacityHints(status)
         spread = SpreadStatus(status)
+        top = TopLoad(status.loadSources)
     }
 
     private func capacityHints(_ status: ClusterStatus) -> [CapacityHint]? {

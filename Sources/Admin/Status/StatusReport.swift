@@ -291,6 +291,8 @@ package struct StatusReport: Codable, Equatable, Sendable {
     package var hints: [CapacityHint]?
     /// Absent while all keys of database 0 are on one shard.
     package var spread: SpreadStatus?
+    /// Absent without clients.
+    package var top: TopLoad?
 
     package var ownProgress: Progress? { nodes.first { $0.id == node }?.progress }
 

@@ -24,11 +24,15 @@ package struct StatusTable {
         let summary: [String] =
             heading + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }
-        let tables: [String] = [["", nodes], proxies, catchUp, moves, ["", shards], busyKeys]
-            .flatMap { $0 }
+        let tables: [String] = [
+            ["", nodes], proxies, catchUp, moves, ["", shards], busyKeys, top,
+        ]
+        .flatMap { $0 }
         let hints = (report.hints ?? []).flatMap { ["HINT: \($0.what)", "    \($0.advice)"] }
         return ((summary + hints).map(\.escapedForTerminal) + tables).joined(separator: "\n")
     }
+
+    private var top: [String] { report.top?.tables ?? [] }
 
     private static let proxyLimit = 10
 

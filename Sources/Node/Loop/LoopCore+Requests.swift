@@ -6,6 +6,7 @@ import RESP
 import Replication
 import Sessions
 import ShardState
+import Telemetry
 
 /// A request that came alone, and waits in its session's input for the end of the turn.
 struct Arrival: Sendable {
@@ -190,9 +191,16 @@ extension LoopCore {
     private mutating func useRequests(
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
-        services.connections.mayReadStale && services.connections[index].hasSocket
+        let countBefore = services.statistics.commands
+        let used =
+            services.connections.mayReadStale && services.connections[index].hasSocket
             ? useAllowingStaleness(bytes, of: index, after: arrival, now: now)
             : executeRequests(in: bytes, of: index, after: arrival, now: now)
+        let count = services.statistics.commands &- countBefore
+        if services.loadProfiler.count(requests: count) {
+            LoadSampling.sample(count, in: bytes.extracting(first: used), of: index, &services)
+        }
+        return used
     }
 
     /// Serves the leading reads as ``StaleReads`` allows, and notes whether the rest may have written.

@@ -81,10 +81,7 @@ enum ClientList {
             ("argv-mem", "0"), ("multi-mem", "\(session.transaction.byteCount)"), ("rbs", "0"),
             ("rbp", "0"), ("obl", "0"),
             ("oll", "0"), ("omem", "\(session.unsentByteCount + session.replies.readyByteCount)"),
-            (
-                "tot-mem",
-                "\(session.input.count + session.output.count + session.replies.heldByteCount + session.transaction.byteCount)"
-            ), ("events", "r"),
+            ("tot-mem", "\(session.bufferByteCount)"), ("events", "r"),
             (
                 "cmd",
                 client.lastCommand < 0

@@ -103,6 +103,7 @@ struct LoopReporter {
     /// Updates the rates, and once a second tells the control plane what this event loop has done.
     mutating func tick(now: Instant, _ replicas: borrowing Replicas, _ services: inout LoopServices)
     {
+        LoadSampling.tick(now: now, &services)
         guard rates.measure(services.counters, now: now) else { return }
         var activity = LoopActivity()
         activity.requestRate = rates.commandsPerSecond
@@ -126,6 +127,7 @@ struct LoopReporter {
         }
         activity.busyKeys = replicas.busyKeySearch.found
         activity.backlog = replicas.reportedBacklog
+        activity.loadSources = services.loadProfiler.sources
         if let processorPercent, let machine = replicas.ledMachine(of: .whole(0)),
             machine.keyCount(of: .whole(0)) > 0
         {

@@ -2,6 +2,7 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Telemetry
 
 /// A session that is suspended while a copy of the reads at the start of its input is executed elsewhere.
 ///
@@ -39,6 +40,10 @@ struct DelegatedInput {
     ) {
         guard count > 0 else { return }
         let index = session.index
+        if services.loadProfiler.count(requests: count) {
+            let input = services.connections[index].input
+            LoadSampling.sample(count, in: input.span, of: index, &services)
+        }
         services.connections[index].input.removeFirst(byteCount)
         services.connections[index].firstRequest.forget()
         let open = services.connections.beginReply(to: Requester(index))

@@ -232,6 +232,11 @@ package struct Session: ~Copyable, Sendable {
     /// How many of these may be messages, and other things that the client hasn't asked for.
     package var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
 
+    /// The bytes in its input, output and transaction buffers: `tot-mem` of `CLIENT LIST`.
+    package var bufferByteCount: Int {
+        input.count + output.count + replies.heldByteCount + transaction.byteCount
+    }
+
     /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
     package var rights: Rights? { client?.login.rights }
 

@@ -19,6 +19,7 @@ package struct LoopServices: ~Copyable {
     /// For elections and the seeds of entries.
     package var generator: SeededGenerator
     package var statistics = LoopStatistics()
+    package var loadProfiler = LoadProfiler()
     package var stalls = StallDetector()
     package var channelOwners = ChannelOwners()
     package var countMirror = CountMirror()

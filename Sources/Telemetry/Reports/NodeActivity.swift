@@ -33,6 +33,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var loopCount = 1
     /// Sent from ``ApplyLevel/queueReserve`` on.
     package var backlog: Backlog?
+    /// Sent from ``ApplyLevel/loadSources`` on.
+    package var loadSources = LoadSources()
 
     package init() {}
 }
@@ -84,6 +86,7 @@ package struct LoopActivity: Sendable {
     /// Only on a proxy.
     package var proxy: ProxyActivity?
     package var backlog: Backlog?
+    package var loadSources = LoadSources()
     package var databaseLoad: DatabaseLoad?
     /// For each numbered database, how often its clients have sent input. A pipeline usually counts once.
     package var roundTrips = [Int](repeating: 0, count: DatabaseID.wholeCount)
@@ -102,6 +105,7 @@ extension NodeActivity {
         case roundTrips = 3
         case loopCount = 4
         case backlog = 5
+        case loadSources = 6
     }
 
     /// - Parameters:
@@ -124,6 +128,8 @@ extension NodeActivity {
             loops.reduce(0) { $0 + $1.roundTrips[number] }
         }
         busyKeys = BusyKeys(ofLoops: loops.map(\.busyKeys))
+        loadSources = LoadSources(
+            summing: loops.map(\.loadSources), count: LoadSources.reportedCount)
         typicalMicroseconds = latency.microseconds(percent: 50)
         longMicroseconds = latency.microseconds(percent: 99)
         freeByteCount = folder?.freeByteCount ?? 0
@@ -171,6 +177,10 @@ extension NodeActivity {
             bytes.append(Section.backlog.rawValue)
             backlog.encode(into: &bytes)
         }
+        if !loadSources.isEmpty, level >= ApplyLevel.loadSources {
+            bytes.append(Section.loadSources.rawValue)
+            loadSources.encode(into: &bytes)
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -208,6 +218,7 @@ extension NodeActivity {
                 }
             case .loopCount: loopCount = max(1, Int(try reader.read(UInt8.self, "event loops")))
             case .backlog: backlog = try Backlog(reading: &reader)
+            case .loadSources: loadSources = try LoadSources(reading: &reader)
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }
         }
