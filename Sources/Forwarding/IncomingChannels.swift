@@ -418,7 +418,7 @@ package struct IncomingChannels: ~Copyable {
         if channels[session]?.requests.isEmpty ?? true
             || services.connections[session].waitingPlace != nil
             || services.connections.clusterPause.isActive
-            || services.connections[session].waitReason == .replyMemory
+            || services.connections[session].isReplyHeld
                 && onlyReads(session, services)
         {
             close(session, using: &services)

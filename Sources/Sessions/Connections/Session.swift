@@ -232,6 +232,9 @@ package struct Session: ~Copyable, Sendable {
     /// How many of these may be messages, and other things that the client hasn't asked for.
     package var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
 
+    /// Whether its next read waits for the ``ClientBudget``.
+    package var isReplyHeld: Bool { waitReason == .replyMemory }
+
     /// The bytes in its input, output and transaction buffers: `tot-mem` of `CLIENT LIST`.
     package var bufferByteCount: Int {
         input.count + output.count + replies.heldByteCount + transaction.byteCount
