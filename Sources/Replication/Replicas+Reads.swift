@@ -147,6 +147,18 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
+        // A read that is kept could no longer be held, so one that may be large waits for the lease that the round brings.
+        if services.connections[requester.session].wasReplyHeld
+            || services.connections.probesReplies
+                && services.holdsLargeReplies(to: requester.session),
+            services.settings.raft.leaseMilliseconds > 0,
+            case .afterRound = confirmLeadership(of: shard, now: now, using: &services)
+        {
+            shards[shard].viewTurn = 0
+            return .wait(
+                services.connections[requester.session].wasReplyHeld
+                    ? .replyMemory : .leader(shards[shard].group))
+        }
         // A loan could take the keys during the round. A position in the log keeps the custody that admission has seen.
         if services.cluster.spreads(location.database), !shards[shard].view.lacksRoom {
             if services.connections[requester.session].roundReadCount > 0 {

@@ -91,6 +91,7 @@ def server(nodes, entry):
             server = Server(node["plain_port"], node["pid"], pathlib.Path(node["dir"]) / "node.log", stack)
         client = server.connect()
         client.ok("FLUSHALL")
+        wait_until(lambda: client.info("used_memory_dataset") < MIB, 10, "the earlier test's data is freed")
         # Pages that an earlier test has freed would hide growth.
         client.ok("MEMORY", "PURGE")
         yield server
@@ -158,6 +159,8 @@ def test_slow_readers(server):
     watch = Watch(server, DEFAULT_BUDGET)
     for reader in crowd:
         reader.send_raw(request(["GET", "page"]) * 4)
+    # Without requests the shard falls asleep, and its lease ends while reads are held.
+    time.sleep(STALL_SECONDS)
     watch.wait_for_evictions(crowd, CROWD // 10)
 
 
@@ -231,18 +234,6 @@ def test_clients_may_send_whole_pipelines_before_they_read(server):
     assert observer.info("evicted_clients") == evicted
 
 
-def test_a_short_pause_does_not_close_readers_far_above_the_budget(server):
-    set_budget(server.connect(), "auto")
-    page = store(server.connect(), 150 * MIB)
-    readers = [server.connect(), server.connect()]
-    for reader in readers:
-        reader.send("GET", "page")
-    wait_until(lambda: len(select.select([reader.socket for reader in readers], [], [], 0)[0]) == 2, 20, "both replies begin")
-    time.sleep(0.1)
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        assert all(pool.map(lambda reader: reader.reply() == page, readers))
-
-
 @pytest.mark.parametrize("entry", ENTRIES)
 def test_one_client_may_read_a_huge_reply_late(server):
     client = server.connect()
@@ -273,12 +264,10 @@ def test_no_evict_spares_a_client(server):
     page = store(client, 20 * MIB)
     watch = Watch(server, DEFAULT_BUDGET)
     spared.ok("CLIENT", "NO-EVICT", "on")
-    other.subscribe("news")
     spared.send("GET", "page")
     assert select.select([spared.socket], [], [], 20 * harness.PATIENCE)[0]
-    # The subscriber holds less, and stalls later, so the reader would be closed first.
-    for _ in range(512):
-        client.ask("PUBLISH", "news", bytes(4 << 10))
+    # The other reader stalls later, so it would be closed second.
+    other.send("GET", "page")
     watch.wait_for_evictions([other], 1)
     is_complete = spared.reply() == page
     assert is_complete

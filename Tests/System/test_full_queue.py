@@ -22,7 +22,7 @@ NUMBERS = itertools.count()
 ENQUEUE = "redis.call('HSET', KEYS[2], 'job', ARGV[1]) return redis.call('LPUSH', KEYS[1], ARGV[1])"
 # Like Dramatiq's, it writes before it shows that it is a worker's.
 FETCH = "redis.call('SET', KEYS[2], ARGV[1]) return redis.call('RPOP', KEYS[1])"
-REQUEUE = "redis.call('RPOP', KEYS[1]) for i = 1, ARGV[2] do redis.call('LPUSH', KEYS[1], ARGV[1]) end return 1"
+REQUEUE = "for i = 1, ARGV[2] do redis.call('LPUSH', KEYS[1], ARGV[1]) end redis.call('RPOP', KEYS[1]) return 1"
 LIBRARY_KEYS = ("unacked", "unacked_index", "_kombu.binding.celery", "celery-task-meta-1", "rq:worker:1", "bull:jobs:1",
                 "dramatiq:__heartbeats__", "huey.results.jobs", "arq:in-progress:1")
 

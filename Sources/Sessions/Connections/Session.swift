@@ -234,6 +234,8 @@ package struct Session: ~Copyable, Sendable {
 
     /// Whether its next read waits for the ``ClientBudget``.
     package var isReplyHeld: Bool { waitReason == .replyMemory }
+    /// Whether that was the last reason for which its present input has waited.
+    package var wasReplyHeld: Bool { lastWaitReason == .replyMemory }
 
     /// The bytes in its input, output and transaction buffers: `tot-mem` of `CLIENT LIST`.
     package var bufferByteCount: Int {
