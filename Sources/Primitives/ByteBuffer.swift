@@ -71,8 +71,15 @@
         unsafe room = storage.withUnsafeMutableBufferPointer { unsafe $0 }
     }
 
+    /// A large buffer moves the rest to a block of its size, so that ``count`` stays a measure of its memory.
     package mutating func removeFirst(_ byteCount: Int) {
         precondition(byteCount >= 0 && byteCount <= count, "more bytes than the buffer has")
+        if capacity > 1 << 17 {
+            var rest = ByteBuffer()
+            rest.append(copying: span.extracting(droppingFirst: byteCount))
+            self = rest
+            return
+        }
         count -= byteCount
         guard let start = unsafe room.baseAddress else { return }
         unsafe UnsafeMutableRawPointer(start).copyMemory(from: start + byteCount, byteCount: count)

@@ -164,6 +164,19 @@ def test_slow_readers(server):
     watch.wait_for_evictions(crowd, CROWD // 10)
 
 
+def test_the_unsent_end_of_a_reply_does_not_keep_its_whole_buffer(server):
+    client = server.connect()
+    set_budget(client, "auto")
+    store(client, 2 * MIB)
+    # With the usual segment size, the kernel takes most of each reader's first replies.
+    crowd = [server.connect() for _ in range(CROWD)]
+    watch = Watch(server, DEFAULT_BUDGET)
+    for reader in crowd:
+        reader.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+        reader.send_raw(request(["GET", "page"]) * 4)
+    watch.wait_for_evictions(crowd, CROWD // 10)
+
+
 @pytest.mark.parametrize("entry", ENTRIES)
 def test_stalled_subscribers(server):
     publisher = server.connect()

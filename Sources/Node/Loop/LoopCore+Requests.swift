@@ -70,6 +70,9 @@ extension LoopCore {
         guard services.connections[index].takesRequests else { return }
         if used == input.count {
             input.removeAll(keepingCapacity: input.count <= 1 << 16)
+        } else if used > 1 << 17, used > input.count / 2 {
+            // The client budget counts bytes, so a short rest must not keep a large block.
+            input = Array(input[used...])
         } else if used > 0 {
             input.removeFirst(used)
         }
