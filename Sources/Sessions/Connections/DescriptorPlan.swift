@@ -3,7 +3,8 @@
 /// Some are reserved for the log, snapshots, links between nodes and the admin listener: none of these fails because
 /// there are many clients.
 package struct DescriptorPlan: Equatable, Sendable {
-    /// Connections beyond `maxclients`, through which an operator can still get in.
+    /// Connections beyond `maxclients`, through which an operator can still get in. They use the slack of ``reservedCount``,
+    /// so that a descriptor limit allows as many clients as without them.
     package static var spareClientCount: Int { 16 }
 
     /// How many file descriptors the process can have.
@@ -20,8 +21,7 @@ package struct DescriptorPlan: Equatable, Sendable {
 
     /// How many are reserved for the node itself.
     package var reservedCount: Int {
-        processCount + Self.spareClientCount + loopCount * filesOfLoop + 2 * linkCount
-            + unprovenCount
+        processCount + loopCount * filesOfLoop + 2 * linkCount + unprovenCount
     }
 
     /// How many clients can connect at a time if `wanted` are to be allowed. Never 0: an operator must be able to
