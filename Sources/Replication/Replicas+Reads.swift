@@ -147,11 +147,13 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
-        // A read that is kept could no longer be held, so one that may be large waits for the lease that the round brings.
+        // A read that is kept could no longer be held, so a burst of them, or one that may be large, waits for the lease
+        // that the round brings.
         if services.connections[requester.session].wasReplyHeld
+            || shards[shard].roundReads.count >= mostReadsBeforeLease
             || services.connections.probesReplies
                 && services.holdsLargeReplies(to: requester.session),
-            services.settings.raft.leaseMilliseconds > 0,
+            services.settings.raft.leaseMilliseconds > 0, shards[shard].raft.leaseEnd > .zero,
             case .afterRound = confirmLeadership(of: shard, now: now, using: &services)
         {
             shards[shard].viewTurn = 0
@@ -456,3 +458,6 @@ extension Replicas {
 
 /// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
 private var inlineWorkWithoutLog: Int { 1 << 30 }
+
+/// How many reads a shard keeps for the round that will renew its lease.
+private let mostReadsBeforeLease = 32
