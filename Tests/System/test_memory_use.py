@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The default limit of memory, and what MEMORY tells and does in a real process."""
+import mmap
 import pathlib
 import re
 from typing import Any
@@ -67,8 +68,9 @@ def drained_backlog(nodes: LocalCluster) -> None:
     with cluster(1, ["durability=periodic"]) as alone:
         client = plain(alone)
 
+        # INFO's figure may be a second old.
         def resident() -> int:
-            return int(client.info("memory")["used_memory_rss"])
+            return int(pathlib.Path(f"/proc/{alone.nodes[0]['pid']}/statm").read_text().split()[1]) * mmap.PAGESIZE
 
         # The keys between the jobs keep the heap from shrinking at its end.
         for number in range(200):
@@ -77,7 +79,7 @@ def drained_backlog(nodes: LocalCluster) -> None:
         before = resident()
         while client.llen("jobs"):
             client.ltrim("jobs", 500, -1)
-        wait_until(lambda: resident() < before - (100 << 20), 60, "the process is smaller")
+        wait_until(lambda: resident() < before - (100 << 20), 20, "the process is smaller")
 
 
 @suite.test

@@ -65,6 +65,7 @@ SYSTEM_PATHS = {
     "Sources/Replication": "eviction faults splits",
     "Sources/Replication/Memory": "overload",
     "Sources/Search": "search_libraries",
+    "Sources/Sessions/Connections": "client_memory",
     "Sources/Topology": "growth splits",
     "Sources/Workloads": "workload",
     "Tests/Arm64": "arm64",
