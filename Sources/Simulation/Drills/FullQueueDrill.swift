@@ -4,9 +4,11 @@ import Workloads
 /// A producer fills a quota or the nodes' memory and keeps trying. The consumer and other writers must go on, across a failover.
 struct FullQueueDrill {
     private static let roundCount = 12
-    private static let padding = String(repeating: "j", count: 4 << 10)
-    /// Twice what fits into the larger limit and its reserve.
-    private static let mostJobs = 1_500
+    /// The data stays small, because simulated shards write a snapshot every few kilobytes.
+    private static let padding = String(repeating: "j", count: 200)
+    private static let limit = "64kb"
+    /// Twice what fits into the limit and its reserve.
+    private static let mostJobs = 1_000
     private static let producers = [
         "RPUSH Q", "EVAL return\tredis.call('RPUSH',KEYS[1],ARGV[1]) 1 Q",
     ]
@@ -21,7 +23,8 @@ struct FullQueueDrill {
         guard let leader = drills.leader else { return }
         let node = drills.someNode(otherThan: leader)
         drills.connect(drills.producer, to: node)
-        limitMemory(to: world.random.chance(percent: 50) ? ("1mb", "0") : ("1gb", "2mb"))
+        drills.insist("FLUSHALL")
+        limitMemory(to: world.random.chance(percent: 50) ? (Self.limit, "0") : ("1gb", Self.limit))
         for round in 0..<Self.roundCount where world.isFaultless {
             produceUntilRefused()
             if round == Self.roundCount / 2 { crashLeader(unless: node) }
@@ -71,7 +74,7 @@ struct FullQueueDrill {
         if world.isFaultless, taken != .bulk(Array("\(job)\(Self.padding)".utf8)) {
             world.violate("the consumer of \(drills.key) didn't get job \(job)")
         }
-        require("HSET Q:running \(job) \(Self.padding)\(Self.padding)")
+        require("HSET Q:running \(job) \(String(repeating: Self.padding, count: 8))")
         require("DEL Q:taken Q:running")
     }
 
