@@ -81,7 +81,9 @@ def clients(nodes, authority):
     spread = RedisCluster(host=NAME, port=node["cluster_port"], ssl=True, **ssl_options(authority))
     assert [spread.incr(f"key{number}") for number in range(100)] == [1] * 100
     assert [one.host for one in spread.get_primaries()] == [NAME] * 3, spread.get_primaries()
-    assert metric(node, "tls_clients") >= 2
+    # The node may lead none of those keys, and a client that is moving between event loops is counted by neither.
+    assert spread.ping(target_nodes=RedisCluster.PRIMARIES)
+    wait_until(lambda: metric(node, "tls_clients") >= 2, 10, "both clients are counted")
 
 
 @suite.test
