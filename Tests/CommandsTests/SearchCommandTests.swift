@@ -198,7 +198,7 @@ import Workloads
             found,
             equals: "*3\r\n:1\r\n$1\r\nk\r\n" + (isNew ? "*2\r\n$1\r\nt\r\n$-1\r\n" : "*0\r\n"))
         let info = runner.run("FT.INFO i").text
-        expect(info.hasPrefix(isNew ? "*54\r\n" : "*22\r\n"))
+        expect(info.hasPrefix(isNew ? "*52\r\n" : "*22\r\n"))
         expect(info.contains("+num_docs\r\n:1\r\n+num_records\r\n"), equals: !isNew)
     }
 
