@@ -258,7 +258,7 @@ extension Replicas {
         }
         if services.executor.table.rows[row].alwaysBlocks {
             services.connections[requester.session].requeueCredit.notePop()
-        } else if shards[shard].local.memory.hasBacklog,
+        } else if memory.own.hasBacklog,
             services.executor.takesScheduledJobs(row, request)
         {
             services.connections[requester.session].requeueCredit.noteScheduledJobs(now: now.boot)

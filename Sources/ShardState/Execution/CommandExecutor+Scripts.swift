@@ -167,7 +167,9 @@ extension CommandExecutor {
         if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
             sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
         }
-        if !isRead, context.scriptTerms.memory != .full { forecast(by: script, request, context) }
+        if !isRead, script.counts, context.scriptTerms.memory != .full {
+            forecast(request, grownBefore: script.before.made + script.before.stored, context)
+        }
         if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
         if !isRead, script.isMeasured {
             calls.scriptLookups.hits &+= script.hits
@@ -195,13 +197,12 @@ extension CommandExecutor {
         }
     }
 
+    @inline(__always)
     private mutating func forecast(
-        by script: borrowing ScriptRun, _ request: borrowing Request,
-        _ context: borrowing ExecutionContext
+        _ request: borrowing Request, grownBefore: Int, _ context: borrowing ExecutionContext
     ) {
-        guard script.counts else { return }
-        let byteCount = context.grownByteCount - script.before.made - script.before.stored
-        scriptForecast.record(byteCount, of: request[1], now: present.boot)
+        scriptForecast.record(
+            context.grownByteCount - grownBefore, of: request[1], now: present.boot)
     }
 
     /// Rolls back a script that has turned out to have no claim to the ``QueueReserve``.
@@ -210,7 +211,9 @@ extension CommandExecutor {
         to script: borrowing ScriptRun, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext
     ) -> CommandError {
-        forecast(by: script, request, context)
+        if script.counts {
+            forecast(request, grownBefore: script.before.made + script.before.stored, context)
+        }
         end(script, isAborted: true, on: machine, &context)
         lua.messages.removeAll()
         return .outOfMemory
