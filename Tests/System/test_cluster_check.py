@@ -28,8 +28,9 @@ def test_a_grown_cluster_passes_only_once_it_survives_a_stop() -> None:
         client.config_set("cluster-balance", "no")
         nodes.local("add")
         nodes.local("add")
-        wait_until(lambda: (done := check(nodes)).returncode == 0 or "voting replica" in done.stderr, 60, "the new nodes are ready")
-        done = check(nodes)
+        # A second check could report a node that is briefly catching up instead.
+        done = wait_until(lambda: ((seen := check(nodes)).returncode == 0 or "voting replica" in seen.stderr) and seen,
+                          60, "the new nodes are ready")
         assert done.returncode == 69 and voter_counts(nodes) == [1, 1, 1]
         assert "node-1 has the only voting replica of the metadata group and shards 1, 2" in done.stderr
         assert "CONFIG SET cluster-balance yes" in done.stderr
