@@ -33,12 +33,16 @@ package struct KeyChanges: Sendable {
 
     /// Whether somebody listens. If not, a change costs a look at this.
     package var areHeard = false
+    /// Whether an expiry step records ``expiredElements``.
+    package var keepsExpiredElements = false
     /// Whether all keys went at once, which are not listed.
     package private(set) var haveRemovedAll = false
     /// Why ``Keyspace/expireStep(now:limit:isMemoryFull:)`` or an eviction has made its changes.
     package internal(set) var dues: [(due: Due, key: [UInt8])] = []
     /// The values of the keys among them that a capture rule wants.
     package internal(set) var lastValues: [(key: [UInt8], value: CapturedValue)] = []
+    /// Their expired fields and members that a capture rule wants, sorted by key.
+    package internal(set) var expiredElements: [(key: [UInt8], elements: ExpiredElements)] = []
     private var changes: [Change] = []
     private var keys: [UInt8] = []
 
@@ -85,7 +89,7 @@ package struct KeyChanges: Sendable {
     package mutating func removeAll() {
         changes.removeAll(keepingCapacity: changes.count < 1 << 10)
         keys.removeAll(keepingCapacity: keys.count < 1 << 16)
-        if !dues.isEmpty { (dues, lastValues) = ([], []) }
+        if !dues.isEmpty { (dues, lastValues, expiredElements) = ([], [], []) }
         haveRemovedAll = false
     }
 }

@@ -249,6 +249,7 @@ package struct Keyspace: ~Copyable {
             var isLast = true
             if entry.deadline > due {
                 let addedCount = entry.type == .stream ? entry.stream.addedCount : 0
+                if changes.keepsExpiredElements { done += keepEarliestElement(of: entry) >> 10 }
                 switch takeEarliestElement(of: entry, now: now, isMemoryFull: isMemoryFull) {
                 case .removed(let isLastElement):
                     isLast = isLastElement

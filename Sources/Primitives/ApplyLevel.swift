@@ -115,6 +115,8 @@ package enum ApplyLevel {
     package static let captureGaps: UInt16 = 16
     /// A capture rule with `VALUES` needs the permissions to read those values, so `STREAM.SET` carries its user's.
     package static let captureRights: UInt16 = 16
+    /// Captured `hexpired` and `sexpired` events name the expired fields and members.
+    package static let capturedElements: UInt16 = 16
     /// A script call says whether it came through the replica port, where its writes get `-READONLY`.
     package static let replicaScripts: UInt16 = 16
     /// Event loops announce waiting subscription changes to all replicas, and a leader without leases dates them by that.

@@ -103,6 +103,8 @@ extension StateMachine {
             guard step.doneCount < limit else { return }
             keyspace.version = version
             keyspace.changes.areHeard = isHeard
+            keyspace.changes.keepsExpiredElements =
+                keyspace.captures.wantsValues && level >= ApplyLevel.capturedElements
             let (postponedCount, expiredCount) = (keyspace.postponedCount, keyspace.expiredCount)
             let fieldCount = keyspace.expiredFieldCount
             step.doneCount += keyspace.expireStep(

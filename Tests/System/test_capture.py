@@ -100,6 +100,32 @@ def test_an_expired_key_has_one_event_whoever_removes_it(client):
     assert sorted((fields["key"], fields["value"]) for fields in events(client)) == sorted((f"k:{n}", str(n)) for n in range(60))
 
 
+@pytest.mark.parametrize("mode", ["direct", "relayed"])
+def test_expired_fields_and_members_are_named(nodes, client, mode):
+    if mode == "relayed":
+        client = redis.RedisCluster("127.0.0.1", nodes.nodes[0]["cluster_port"], decode_responses=True)
+
+    def run(command, key, *words):
+        target = {"target_nodes": client.get_node_from_key(key)} if mode == "relayed" else {}
+        return client.execute_command(command, key, *words, **target)
+
+    def expiries():
+        return [fields for fields in events(client) if fields["event"] in ("hexpired", "sexpired")]
+
+    run("STREAM.SET", "events", "CAPTURE", "k:", "VALUES", 40)
+    assert mode in str(run("STREAM.GET", "events"))
+    client.hset("k:hash", "stays", 1)
+    run("HSETEX", "k:hash", "PX", 50, "FIELDS", 2, "b", 2, "a", 1)
+    run("HSETEX", "k:large", "PX", 50, "FIELDS", 1, "a", "v" * 100)
+    run("SADDEX", "k:set", "PX", 50, "MEMBERS", 3, "z", "y", "x")
+    wait_until(lambda: len(expiries()) == 3, 30, "the elements have expired")
+    assert sorted(expiries(), key=lambda fields: fields["key"]) == [
+        {"event": "hexpired", "key": "k:hash", "type": "hash", "value:stays": "1", "expired:a": "1", "expired:b": "2"},
+        {"event": "hexpired", "key": "k:large", "expired:a": "", "expired-omitted": "117"},
+        {"event": "sexpired", "key": "k:set", "expired:x": "", "expired:y": "", "expired-omitted": "51", "expired-unnamed": "1"}]
+    client.delete("events")
+
+
 def test_an_aborted_script_leaves_neither_events_nor_a_rule(client):
     capture(client)
     limit = client.config_get("script-work-limit")["script-work-limit"]
@@ -256,7 +282,7 @@ def test_full_memory_allows_the_remedies_and_stops_the_copies_of_expiry(client):
     client.config_set("maxmemory", "1mb")
     try:
         wait_until(lambda: client.xlen("events") == 4, 30, "the field has expired")
-        assert [(fields["event"], "omitted" in fields) for fields in events(client)][3] == ("hexpired", True)
+        assert events(client)[3] == {"event": "hexpired", "key": "hash", "type": "hash", "omitted": "600021", "expired:short": "1"}
         with pytest.raises(redis.OutOfMemoryError):
             client.hdel("hash", "large")
         assert client.lpop("list") == "1"

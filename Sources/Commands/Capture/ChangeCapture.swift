@@ -20,6 +20,8 @@ package struct ChangeCapture {
 
     /// The former values of the keys that may have been removed, sorted by key.
     private var lastValues: [(key: [UInt8], value: CapturedValue)] = []
+    /// See ``KeyChanges/expiredElements``. A key has one `hexpired` or `sexpired` for all of them, because repeats are dropped.
+    private var expiredElements: [(key: [UInt8], elements: ExpiredElements)] = []
     /// The slot of all keys, if they have the same one.
     private var slot: SlotID?
     /// The appended events whose streams are relayed.
@@ -51,7 +53,10 @@ package struct ChangeCapture {
     }
 
     /// For the changes of an expiry step or an eviction.
-    package init(after changes: borrowing KeyChanges) { keep(changes.lastValues) }
+    package init(after changes: borrowing KeyChanges) {
+        keep(changes.lastValues)
+        expiredElements = changes.expiredElements
+    }
 
     private mutating func keep(_ values: [(key: [UInt8], value: CapturedValue)]) {
         lastValues =
@@ -74,7 +79,7 @@ package struct ChangeCapture {
 
     /// Appends the events of an expiry step or an eviction, and returns the work.
     ///
-    /// Nothing has admitted these events. With `isMemoryFull` they only take the values of keys that are gone.
+    /// Nothing has admitted these events. With `isMemoryFull` they only take the values of keys and elements that are gone.
     package mutating func append(
         _ events: [KeyEvents.Event], to keyspace: inout Keyspace, isMemoryFull: Bool, now: Int64
     ) -> Int {
@@ -119,7 +124,7 @@ package struct ChangeCapture {
         return (count, byteCount)
     }
 
-    /// Returns the size that was stored. `limits` are those for a removed and for a present key.
+    /// Returns the size that was stored. `limits` are those for removed keys or elements, and for a present key.
     @inline(__always)
     private func appendValue(
         of event: borrowing KeyEvents.Event, to fields: inout StreamFields,
@@ -132,9 +137,24 @@ package struct ChangeCapture {
         case .presentValue:
             let key = event.key
             let source = keyspace.locate(key.span, slot: slot, now: now)
-            guard source.isPresent else { return 0 }
-            return keyspace.appendValue(at: source, to: &fields, byteLimit: limits.present)
+            let size =
+                source.isPresent
+                ? keyspace.appendValue(at: source, to: &fields, byteLimit: limits.present) : 0
+            if expiredElements.isEmpty { return size }
+            // In an expiry step, only `hexpired` and `sexpired` have the present value of a hash or set.
+            return size + appendExpiredElements(of: key, to: &fields, byteLimit: limits.last)
         }
+    }
+
+    @inline(never)
+    private func appendExpiredElements(
+        of key: [UInt8], to fields: inout StreamFields, byteLimit: Int
+    ) -> Int {
+        let position = expiredElements.partitionPoint { $0.key.lexicographicallyPrecedes(key) }
+        guard position < expiredElements.count, expiredElements[position].key == key else {
+            return 0
+        }
+        return expiredElements[position].elements.append(to: &fields, byteLimit: byteLimit)
     }
 
     /// Keeps the last of equal events, as of a key that one `MSET` names twice. Each would copy the same value.

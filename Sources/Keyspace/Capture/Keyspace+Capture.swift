@@ -77,6 +77,27 @@ extension Keyspace {
         return value.size <= limit ? value.size : 0
     }
 
+    /// Adds to ``KeyChanges/expiredElements`` the field or member of `entry` that is about to expire, if a rule wants values.
+    ///
+    /// - Returns: How many bytes were copied.
+    @inline(never)
+    mutating func keepEarliestElement(of entry: Entry) -> Int {
+        guard changes.areHeard, entry.type == .hash || entry.type == .set,
+            let limit = captures.valueByteLimit(for: entry.key), limit > 0
+        else { return 0 }
+        let key = [UInt8](copying: entry.key)
+        let index = changes.expiredElements.partitionPoint { $0.key.lexicographicallyPrecedes(key) }
+        if index == changes.expiredElements.count || changes.expiredElements[index].key != key {
+            changes.expiredElements.insert((key, ExpiredElements(byteLimit: limit)), at: index)
+        }
+        if entry.type == .set {
+            let member = entry.collection.deadlines.value.earliestMember
+            return changes.expiredElements[index].elements.add(member.span, Span())
+        }
+        let field = entry.fields.earliestField
+        return changes.expiredElements[index].elements.add(field.key, field.value)
+    }
+
     // MARK: Events
 
     /// The first fields of the next event of a capture stream. Those of a value may follow.

@@ -170,12 +170,17 @@
         addDeadline(of: field)
     }
 
-    /// Removes the field with the earliest deadline.
-    mutating func removeEarliest(secret: UInt64, era: UInt32) {
+    /// The field with the earliest deadline. There must be one.
+    var earliestField: Entry {
         guard let field = unsafe timed?.pointee.first else {
             preconditionFailure("no field has a deadline")
         }
-        remove(field, secret: secret, era: era)
+        return field
+    }
+
+    /// Removes the field with the earliest deadline.
+    mutating func removeEarliest(secret: UInt64, era: UInt32) {
+        remove(earliestField, secret: secret, era: era)
     }
 
     private mutating func deadlines() -> UnsafeMutablePointer<FieldDeadlines> {
