@@ -1,4 +1,4 @@
-"""Job libraries drain a backlog that has filled the cluster. tools/overload runs every combination; this runs each library once."""
+"""The trials of tools/overload, scaled down."""
 import os
 import re
 import subprocess
@@ -8,6 +8,16 @@ import pytest
 
 # About 200 jobs: a list of job IDs is a long queue only from 128 on.
 SCALE = ("--maxmemory", "3", "--job-size", "12000")
+# Other tests may stall the machine for longer than the default election timeout.
+CALM = [f"--set={setting}" for setting in harness.CALM]
+
+
+def run(trial: str, *options: str) -> str:
+    """The table, in which every row has passed."""
+    done = subprocess.run([harness.ROOT / "tools/overload", "--trials", trial, *options],
+                          env=os.environ | {"MARTLET": str(harness.MARTLET)}, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 @pytest.mark.parametrize("library, options", [
@@ -21,8 +31,18 @@ SCALE = ("--maxmemory", "3", "--job-size", "12000")
     ("Huey", "--entry follower --workers before"),
     ("Martlet", "--entry proxy --workers after --spread"),
 ])
-def test_a_full_queue_drains(library, options):
-    done = subprocess.run([harness.ROOT / "tools/overload", "--only", library, *SCALE, *options.split()],
-                          env=os.environ | {"MARTLET": str(harness.MARTLET)}, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert re.search(rf"^\| {library} \|.* ([\d,]{{3,}}) of \1 \| 0 \| ok \|$", done.stdout, re.MULTILINE), done.stdout
+def test_a_full_queue_drains(library: str, options: str) -> None:
+    table = run("backlog", "--only", library, *SCALE, *options.split())
+    assert re.search(rf"^\| Full queue: {library}\b.* ([\d,]{{3,}}) of \1 jobs ran \| ok \|$", table, re.MULTILINE), table
+
+
+# Without a budget, 200 readers exceed the limit. 40 clients of each kind fit however fast their bytes arrive.
+@pytest.mark.parametrize("entry, options", [("leader", "--slow-clients 200 --kinds readers"), ("proxy", "--slow-clients 40")])
+def test_slow_clients_stay_within_the_recommended_memory(entry: str, options: str) -> None:
+    table = run("clients", "--entry", entry, "--stall", "1", *options.split(), *CALM)
+    assert re.search(rf"^\| \d+ slow .* 358 MiB \| {entry} \| \d+ MiB, .* \| ok \|$", table, re.MULTILINE), table
+
+
+def test_all_connections_reconnect_at_once() -> None:
+    table = run("reconnects", "--connections", "3000", *CALM)
+    assert re.search(r"^\| 3,000 connections .* \| 3,000 served .* \| ok \|$", table, re.MULTILINE), table

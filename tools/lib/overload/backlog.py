@@ -1,16 +1,21 @@
 """One library fills a server with jobs, and its workers then have to run them all."""
+import argparse
 import contextlib
 import dataclasses
+import itertools
 import pathlib
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 
 import harness
 from failover.experiment import CHILD_ENDED, QUEUES, Application
 from library_loads import python
 from messages import Client
 
-from overload.servers import MIB, Scenario, Server
+from overload import bystander, servers
+from overload.bystander import Bystander
+from overload.report import Row, entries, positive
+from overload.servers import MIB, Server
 
 OWN_QUEUE = "Martlet"
 # The producer and the worker.
@@ -22,6 +27,30 @@ REFUSALS = 10
 CONTESTED_SHARE = 0.25
 # Limits are approximate.
 SLACK = MIB // 2
+WORKERS = ("before", "after")
+# The bystander's keys, and Martlet's own queue.
+SPREAD_PREFIXES = (*bystander.KEY_PREFIXES, "jobs")
+
+
+@dataclasses.dataclass(frozen=True)
+class Scenario:
+    library: str
+    limit: int
+    job_bytes: int
+    # Whether the limit is database 0's quota instead of maxmemory.
+    has_quota: bool = False
+    spread_prefixes: tuple[str, ...] = ()
+    kills_leader: bool = False
+    # "before" or "after" the memory is full.
+    workers: str = "after"
+
+    @property
+    def reserve(self) -> int:
+        return max(self.limit // 16, min(8 * MIB, self.limit // 2))
+
+    @property
+    def variations(self) -> list[str]:
+        return ["quota"] * self.has_quota + ["spread keys"] * bool(self.spread_prefixes) + ["killed leader"] * self.kills_leader
 
 
 class Stalled(Exception):
@@ -35,29 +64,6 @@ class Outcome:
     # Errors of logins, locks and rate limits.
     bystander_errors: int
     failures: list[str]
-
-
-class Bystander:
-    """The rest of the application: it logs users in, takes locks and counts requests."""
-
-    def __init__(self, client: Client, is_martlet: bool) -> None:
-        self.client, self.is_martlet = client, is_martlet
-        self.rounds = 0
-        self.errors: list[str] = []
-
-    def step(self, session_bytes: int = 200) -> None:
-        self.rounds += 1
-        # New keys, because overwriting needs no memory. They expire, as they would otherwise fill the reserve in a long trial.
-        session, lock, limit = (f"{prefix}:{self.rounds}" for prefix in ("session", "lock", "limit"))
-        requests: list[tuple[object, ...]] = [("SET", session, "s" * session_bytes, "EX", 30)]
-        if self.is_martlet:
-            requests += [("LOCK.ACQUIRE", lock, "owner", "PX", 30_000), ("RATE.LIMIT", limit, 10, 30_000)]
-        else:
-            requests += [("SET", lock, "owner", "NX", "EX", 30), ("INCR", limit), ("EXPIRE", limit, 30)]
-        for words in requests:
-            reply = self.client.ask(*words)
-            if reply is None or str(reply).startswith("-"):
-                self.errors.append(f"{words[0]}: {reply}")
 
 
 class Trial:
@@ -144,12 +150,67 @@ class Trial:
             failures.append(f"{len(ran & refused)} refused jobs ran")
         if others := (self.jobs("raised") | self.jobs("hung")) - refused:
             failures.append(f"the producer got {len(others)} errors other than OOM")
-        if self.bystander.errors:
-            failures.append(f"a bystander got {self.bystander.errors[0]}")
+        failures += self.bystander.failures()
         return Outcome(len(accepted), len(accepted & ran), len(self.bystander.errors), failures)
 
 
 def run(scenario: Scenario, server: Server, path: pathlib.Path, idle_seconds: float) -> Outcome:
-    """The journal and the logs stay in `path`."""
+    """The journal and the library's logs stay in `path`."""
     with contextlib.ExitStack() as stack:
         return Trial(scenario, server, path, idle_seconds, stack).run()
+
+
+def summary(outcomes: Sequence[Outcome]) -> str:
+    ran, accepted, errors = (sum(getattr(outcome, field) for outcome in outcomes) for field in ("ran", "accepted", "bystander_errors"))
+    return f"{ran:,} of {accepted:,} jobs ran" + f", {errors:,} other errors" * bool(errors)
+
+
+def measure(base: Scenario, through: Sequence[str], starts: Sequence[str], options: argparse.Namespace, path: pathlib.Path) -> Row:
+    """Sums the runs through each entry point, with each start of the workers."""
+    scenarios = [dataclasses.replace(base, workers=workers) for workers in starts]
+    parameters = ("maxmemory-databases", f"0:noeviction:{base.limit}") if base.has_quota else ("maxmemory", base.limit)
+    name = ", ".join([base.library, *base.variations])
+    ours, theirs, failures = [], [], []
+    for entry, scenario in itertools.product(through, scenarios):
+        logs = path / name / f"{entry}-{scenario.workers}"
+        with servers.martlet(entry, logs, parameters, base.spread_prefixes, options.set) as server:
+            ours.append(run(scenario, server, logs / "application", options.idle))
+        failures += [f"{entry}, workers {scenario.workers}: {failure}" for failure in ours[-1].failures]
+    if options.redis and base.library != OWN_QUEUE and not base.variations:
+        for scenario in scenarios:
+            with servers.redis(options.redis, limit=base.limit) as server:
+                theirs.append(run(scenario, server, path / name / f"redis-{scenario.workers}", options.idle))
+    return Row(f"Full queue: {name}", ", ".join(through), summary(ours), summary(theirs) if theirs else "n/a", failures)
+
+
+def rows(options: argparse.Namespace, path: pathlib.Path) -> Iterator[Row]:
+    plain = Scenario(OWN_QUEUE, (options.maxmemory or 8) * MIB, options.job_size)
+    chosen = dataclasses.replace(plain, has_quota=options.quota, kills_leader=options.kill_leader,
+                                 spread_prefixes=() if options.spread is None else tuple(options.spread or SPREAD_PREFIXES))
+    through = entries(options, "follower", "proxy")
+    if options.kill_leader and "leader" in through:
+        raise SystemExit("overload: --kill-leader needs another --entry than the leader")
+    for library in options.only or LIBRARIES:
+        yield measure(dataclasses.replace(chosen, library=library), through, options.workers, options, path)
+    if not options.only and not chosen.variations:
+        # One run of each variation, since all combinations would take four times as long.
+        for scenario, entry in ((dataclasses.replace(plain, library="Dramatiq", has_quota=True), "follower"),
+                                (dataclasses.replace(plain, spread_prefixes=SPREAD_PREFIXES), "proxy"),
+                                (dataclasses.replace(plain, library="BullMQ", kills_leader=True), "proxy")):
+            yield measure(scenario, [entry], ["after"], options, path)
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("backlog")
+    group.add_argument("--only", nargs="+", choices=list(LIBRARIES),
+                       help="the libraries (default: all, and one run each with a quota, spread keys and a killed leader)")
+    group.add_argument("--workers", nargs="+", choices=WORKERS, default=WORKERS,
+                       help="whether workers start before or after the memory is full (default: each)")
+    group.add_argument("--job-size", type=positive, default=8192, metavar="BYTES", help="a job's payload (default: 8192)")
+    group.add_argument("--quota", action="store_true", help="make the limit a quota of database 0")
+    group.add_argument("--kill-leader", action="store_true", help="kill database 0's leader once the memory is full")
+    group.add_argument("--idle", type=positive, default=70, metavar="SECONDS",
+                       help="give up after this long without progress (default: 70, since BullMQ recovers a stalled job within 60)")
+
+
+TRIALS = {"backlog": rows}

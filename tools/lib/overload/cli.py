@@ -1,68 +1,49 @@
-"""The options and the table of tools/overload."""
+"""Runs the trials of tools/overload."""
 import argparse
-import dataclasses
-import itertools
+import resource
 import sys
+import traceback
 
 import harness
 
-from overload import backlog, servers
-from overload.backlog import LIBRARIES, OWN_QUEUE, Outcome
-from overload.servers import MIB, Scenario
+from overload import backlog, clients, reconnects, report
+from overload.report import Row, TrialModule, positive
 
-ENTRIES, WORKERS = ("follower", "proxy"), ("before", "after")
-# The bystander's keys, and Martlet's own queue.
-SPREAD_PREFIXES = ("session:", "lock:", "limit:", "jobs")
+MODULES: list[TrialModule] = [backlog, clients, reconnects]
+TRIALS = {name: trial for module in MODULES for name, trial in module.TRIALS.items()}
 
 
 def parse(description: str | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("--only", nargs="+", choices=list(LIBRARIES), default=list(LIBRARIES), help="the libraries (default: all)")
-    parser.add_argument("--entry", nargs="+", choices=ENTRIES, default=ENTRIES, help="where clients connect (default: each)")
-    parser.add_argument("--workers", nargs="+", choices=WORKERS, default=WORKERS,
-                        help="whether workers start before or after the memory is full (default: each)")
-    parser.add_argument("--maxmemory", type=int, default=8, metavar="MIB", help="the memory limit (default: 8)")
-    parser.add_argument("--job-size", type=int, default=8192, metavar="BYTES", help="a job's payload (default: 8192)")
-    parser.add_argument("--quota", action="store_true", help="make the limit a quota of database 0")
-    parser.add_argument("--spread", nargs="*", metavar="PREFIX", help=f"spread these keys (default: {' '.join(SPREAD_PREFIXES)})")
-    parser.add_argument("--kill-leader", action="store_true", help="kill database 0's leader once the memory is full")
-    parser.add_argument("--redis", metavar="PATH", help="add a column for this redis-server, alone and with maxmemory only")
-    parser.add_argument("--idle", type=float, default=70, metavar="SECONDS",
-                        help="give up after this long without progress (default: 70, since BullMQ recovers a stalled job within 60)")
-    options = parser.parse_args()
-    if min(options.maxmemory, options.job_size, options.idle) <= 0:
-        parser.error("--maxmemory, --job-size and --idle must be positive")
-    return options
-
-
-def cell(outcome: Outcome) -> str:
-    return f"{outcome.ran:,} of {outcome.accepted:,} | {outcome.bystander_errors:,}"
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--trials", nargs="+", choices=list(TRIALS), default=list(TRIALS), help="the trials (default: all)")
+    parser.add_argument("--redis", metavar="PATH", help="add a column for this redis-server, without replicas")
+    parser.add_argument("--entry", nargs="+", choices=("leader", "follower", "proxy"),
+                        help="where clients connect (default: depends on the trial; reconnects always uses all nodes)")
+    parser.add_argument("--maxmemory", type=positive, metavar="MIB", help="the memory limit (default: 8 for backlog, 256 for clients)")
+    parser.add_argument("--spread", nargs="*", metavar="PREFIX", help="spread these keys in backlog and clients (default: the trial's own)")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting for all nodes; may be repeated")
+    for module in MODULES:
+        module.add_options(parser)
+    return parser.parse_args()
 
 
 def main(description: str | None) -> None:
     options = parse(description)
-    prefixes = () if options.spread is None else tuple(options.spread or SPREAD_PREFIXES)
-    names = ["Martlet", *["Redis"] * bool(options.redis)]
-    rows = ["| Library | Through | Workers start | " + "".join(f"{name}: jobs run | {name}: other errors | " for name in names) + "Result |",
-            "|---|---|---|" + "--:|--:|" * len(names) + "---|"]
-    on_redis: dict[tuple[str, str], str] = {}
-    has_failed = False
+    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
+    rows = []
     with harness.folder() as path:
-        for number, (library, entry, workers) in enumerate(itertools.product(options.only, options.entry, options.workers)):
-            scenario = Scenario(library, entry, workers, options.maxmemory * MIB, options.job_size, options.quota, prefixes, options.kill_leader)
-            print(f"{library} through the {entry}, workers {workers}", file=sys.stderr)
-            with servers.martlet(scenario) as server:
-                outcome = backlog.run(scenario, server, path / f"{number}-{library}", options.idle)
-            has_failed |= bool(outcome.failures)
-            cells = [library, entry, workers, cell(outcome)]
-            if options.redis and library != OWN_QUEUE and (library, workers) not in on_redis:
-                plain = dataclasses.replace(scenario, has_quota=False, spread_prefixes=(), kills_leader=False)
-                with servers.redis(options.redis, plain) as server:
-                    on_redis[library, workers] = cell(backlog.run(plain, server, path / f"{number}-{library}-redis", options.idle))
-            if options.redis:
-                cells.append(on_redis.get((library, workers), "n/a | n/a"))
-            rows.append("| " + " | ".join([*cells, "; ".join(outcome.failures) or "ok"]) + " |")
-        print("\n".join(rows))
-        if has_failed:
+        for name in dict.fromkeys(options.trials):
+            (path / name).mkdir()
+            try:
+                for row in TRIALS[name](options, path / name):
+                    print(f"{row.trial} ({row.through}): {'; '.join(row.failures) or 'ok'}", file=sys.stderr)
+                    rows.append(row)
+            except Exception as error:
+                # A crashed server must not cost the other trials' rows.
+                traceback.print_exc()
+                rows.append(Row(name, "n/a", "n/a", failures=[f"aborted by {type(error).__name__}"]))
+        print(report.table(rows, bool(options.redis)))
+        if any(row.failures for row in rows):
             # Inside the block, so that the logs are kept.
             sys.exit(1)
