@@ -26,7 +26,7 @@ ALL_SLOW = ["type/list-2", "querybuf"]
 # The suite runs these only with a server that it has started itself. The numbers are those of the blocks, from 0, that
 # don't need one. Others start a replica, read what it is sent, or count from the server's start. Block 0 of maxmemory
 # expects clients' buffers to push keys out, and here they don't count.
-NEED_NO_OWN_SERVER = {"info": [0], "pubsubshard": [0], "obuf-limits": [0], "maxmemory": [1, 3]}
+NEED_NO_OWN_SERVER = {"info": [0], "pubsubshard": [0], "obuf-limits": [0], "maxmemory": [1, 3], "client-eviction": [0]}
 # The unit maxmemory first writes until 4 KB are left. That would never end, since keys go up to a sixteenth ahead of the
 # limit: so it also stops at the first eviction. Its test of rehashing leaves 10 KB, which must lie below that sixteenth, and
 # passed or not by when the next tick came. What it asserts is unchanged.
@@ -40,6 +40,20 @@ CHANGES["lazyfree"] = {
 CHANGES["scripting"] = {
     f"assert {condition}": f'wait_for_condition 600 100 {condition} else {{fail "wrong number of scripts"}}'
     for condition in (f'{{ [string match "*number_of_cached_scripts:{count}*" [r info Memory]] }}' for count in (0, 100))}
+# Redis closes a client as soon as the budget is exceeded, and Martlet once it has stalled for 2 s, so these wait for the eviction.
+# The overrides restore the parameters after each block, which expects a new server.
+CHANGES["client-eviction"] = {
+    "start_server {}": "start_server {overrides {maxmemory 0 maxmemory-clients 0 client-output-buffer-limit {normal 0 0 0}}}",
+    "assert {![client_exists $cname]}": 'wait_for_condition 600 100 {![client_exists $cname]} else {fail "not evicted"}',
+    "[expr $maxmemory_clients / 2]":
+        '[expr $maxmemory_clients / 2]; wait_for_condition 600 100 {[regexp -all name=client [r client list]] < $client_count} else {fail "not evicted"}',
+    # Another connection's request can overtake a large request or reply.
+    "set tot_mem": 'wait_for_condition 600 100 {[client_field $cname tot-mem] >= $n} else {fail "not read"}; set tot_mem',
+    "# Validate obuf-clients": 'wait_for_condition 600 100 {![client_exists obuf-client]} else {fail "not closed"}; #',
+    # qbuf includes the request's header here.
+    "[client_field qbuf-client qbuf] ==": "[client_field qbuf-client qbuf] >=",
+    # A client's requests are paused at 1 MB of unread output.
+    "tot-mem] > [mb 10]": "tot-mem] > [kb 512]"}
 # The tags that put a unit's keys into one slot. Dots replace the braces, since tests check the lengths of names.
 HASH_TAG = re.compile(r"(?<!\$)\{(t|k|tag)\}")
 

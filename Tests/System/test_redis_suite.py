@@ -177,8 +177,8 @@ def main(arguments):
 
         for setup in setups:
             for unit in chosen:
-                # In cluster mode redis-server itself fails in this unit.
-                if (setup.name, unit) == ("cluster", "obuf-limits"):
+                # In cluster mode redis-server itself fails in these units.
+                if setup.name == "cluster" and unit in ("obuf-limits", "client-eviction"):
                     continue
 
                 def as_redis(setup=setup, unit=unit):
