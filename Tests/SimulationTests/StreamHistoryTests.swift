@@ -101,6 +101,23 @@ private let range = StreamOperation.range(key: 0, isReversed: false)
         expect(verdict(finalRead: [10], settledAt: .milliseconds(50)), equals: .linearizable)
     }
 
+    @Test("unanswered XADDs that a read shows are tried only in the order of their IDs")
+    func manyReordered() {
+        // Each was sent before those with lower IDs.
+        let unknown = (1...12).map { add($0, $0, nil, 113 - $0) }
+        let checker = LinearizabilityChecker(
+            model: SequentialModel(expiryBound: bound), stepLimit: 50)
+        func verdict(finalRead: [Int]) -> LinearizabilityChecker.Verdict {
+            checker.judge(
+                unknown + [entry(0, 60, 61, range, shown(finalRead))],
+                from: PartitionState(keyCount: 2))
+        }
+        expect(verdict(finalRead: Array(101...112)), equals: .linearizable)
+        expect(
+            verdict(finalRead: Array(102...112) + [101]),
+            equals: .impossible(placedCount: 12, blocked: [12]))
+    }
+
     @Test("what was refused never appears; what was never answered may, at one place")
     func outcomes() {
         var refused = add(0, 1, nil, 10)

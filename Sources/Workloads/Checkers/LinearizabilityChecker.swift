@@ -87,6 +87,9 @@ private struct Search {
     /// For an entry of unknown outcome, an earlier one that asks for the same. Once its predecessor is placed, that one can go
     /// wherever the later one can, so it may as well be placed first.
     private let twins: [Int?]
+    /// For an `XADD` whose ID is known, the one with the next lower ID in its stream. IDs only rise, so that one must be placed
+    /// first. If its reply was lost, no return time enforces that, and a wrong order would fail only at the end of the history.
+    private let lowerAdditions: [Int?]
     private let model: SequentialModel
     private let settledAt: UInt64
     private let stepLimit: Int
@@ -142,6 +145,7 @@ private struct Search {
             return placeInOrder[predecessor]
         }
         twins = Self.twins(of: entries)
+        lowerAdditions = Self.lowerAdditions(of: entries)
         placed = Array(repeating: false, count: order.count)
         openKnownCount = order.count { judged[$0].isKnown }
         knownBits = Array(repeating: 0, count: (order.count + 63) / 64)
@@ -157,6 +161,22 @@ private struct Search {
                 !$0.isKnown && $0.operation == entries[place].operation
             }
         }
+    }
+
+    private static func lowerAdditions(of entries: [HistoryEntry]) -> [Int?] {
+        var additions: [(key: Int, id: EntryID, place: Int)] = []
+        for (place, entry) in entries.enumerated() {
+            guard case .stream(.add(let key, _)) = entry.operation,
+                case .bulk(let text)? = entry.reply, let id = EntryID(text)
+            else { continue }
+            additions.append((key, id, place))
+        }
+        additions.sort { ($0.key, $0.id, $0.place) < ($1.key, $1.id, $1.place) }
+        var lower = [Int?](repeating: nil, count: entries.count)
+        for (first, second) in zip(additions, additions.dropFirst()) where first.key == second.key {
+            lower[second.place] = first.place
+        }
+        return lower
     }
 
     var hasUnknown: Bool { entries.contains { !$0.isKnown } }
@@ -233,6 +253,7 @@ private struct Search {
         for place in entries.indices where !placed[place] {
             if entries[place].invoked > earliestReturn { break }
             if let predecessor = predecessors[place], !placed[predecessor] { continue }
+            if let lower = lowerAdditions[place], !placed[lower] { continue }
             if lastPlaced > settledAt, isOver(entries[place]) { continue }
             var attempt = entries[place]
             if goesByRevoked, let revoked = attempt.revoked {
