@@ -31,4 +31,21 @@ import Testing
         expectNil(history.commits(group, member, through: LogIndex(9), term: Term(3)))
         expectNil(history.acknowledges(group, member, through: LogIndex(5), term: Term(3)))
     }
+
+    @Test("a replica holds lost entries only if a later leader has replaced one that it committed")
+    func lostEntries() {
+        let members = (UInt64(1)...3).map { Member(replica: ReplicaID($0), node: NodeID($0)) }
+        let (learner, lagging, leader) = (members[0], members[1], members[2])
+        var history = CommitHistory()
+        history.appends(.directory, ownIndex: LogIndex(20), term: Term(2))
+        _ = history.commits(.directory, learner, through: LogIndex(26), term: Term(2))
+        _ = history.commits(.directory, lagging, through: LogIndex(25), term: Term(2))
+        history.allowRewrite()
+        expect(!history.holdsLostEntries(.directory, learner))
+
+        // The new leader reaches the learner's commit index with another entry.
+        history.appends(.directory, ownIndex: LogIndex(26), term: Term(3))
+        _ = history.commits(.directory, leader, through: LogIndex(26), term: Term(3))
+        expect(members.filter { history.holdsLostEntries(.directory, $0) }, equals: [learner])
+    }
 }

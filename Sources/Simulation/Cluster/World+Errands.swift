@@ -41,9 +41,11 @@ extension World {
         let count = random.number(in: members.count / 2 + 1...members.count)
         // Learners with entries that the voters have lost in a power cut are about to be quarantined. Nodes give them no
         // vote, since they never acknowledge an entry of the leader's term.
-        let commitIndexes = nodes.indices.map { directoryReplica(on: $0)?.commitIndex ?? .zero }
-        if plan.durability == .periodic, commitIndexes.max() != commitIndexes[leader.node] {
-            return
+        if plan.durability == .periodic {
+            let commitIndexes = nodes.indices.map { directoryReplica(on: $0)?.commitIndex ?? .zero }
+            guard commitIndexes.max() == commitIndexes[leader.node],
+                !members[..<count].contains(where: { commits.holdsLostEntries(.directory, $0) })
+            else { return }
         }
         post(
             .changeDirectoryMembers(

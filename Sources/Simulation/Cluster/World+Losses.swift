@@ -204,6 +204,12 @@ extension World {
         return refusers.count == peers.count || 2 * reachableCount > peers.count
     }
 
+    /// Whether a node stops because it was rolled back to a copy from before the bootstrap, which it can recognize by itself.
+    func isStoppedByOldCopy(_ node: Int, reason: String) -> Bool {
+        guard let id = nodes[node].lastID, loss == .node(id, machine: node) else { return false }
+        return reason.contains("the data directory has no record of it")
+    }
+
     /// The operator does what the nodes' logs say: the machine starts again without its old data.
     func giveUpCopy(_ node: Int, _ id: NodeID) {
         guard nodes[node].lastID == id else { return }

@@ -80,4 +80,12 @@ package struct CommitHistory: Sendable {
     package func mayHoldLostEntries(_ group: GroupID, _ member: Member) -> Bool {
         mayBeRewritten && groups[group]?.commits[member]?.lossTerm != nil
     }
+
+    /// Whether a replica has committed an entry that a later leader has replaced. It is quarantined once a leader reaches it.
+    package func holdsLostEntries(_ group: GroupID, _ member: Member) -> Bool {
+        guard mayBeRewritten, let known = groups[group], let commit = known.commits[member] else {
+            return false
+        }
+        return known.ownIndexes.contains { term, own in term > commit.term && own <= commit.index }
+    }
 }
