@@ -145,6 +145,12 @@ package enum ApplyLevel {
     package static let heldReplies: UInt16 = 16
     /// Nodes report their top users, client addresses and keys.
     package static let loadSources: UInt16 = 16
+    /// A fair queue's due retries wait for their lane's turn, and keep that lane in snapshots.
+    package static let fairRetries: UInt16 = 16
+    /// A node closes a client's channel with requests pending only if those need not run.
+    package static let abandonedRequests: UInt16 = 16
+    /// A pending entry that was delivered by another shard's faster clock has an idle time of 0, not less.
+    package static let idleFromZero: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

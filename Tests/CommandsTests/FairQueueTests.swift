@@ -93,6 +93,62 @@ private struct Queue: ~Copyable {
         expect(queue.numbers(5), equals: [4])
     }
 
+    /// A queue in which 2,000 jobs of the tenant `a` have failed, and are due again.
+    private func queueWithRetries(level: UInt16 = ApplyLevel.newest) -> Queue {
+        var queue = Queue("FAIR t BACKOFF 0 0")
+        queue.runner.level = level
+        queue.add(repeatElement("a", count: 2000))
+        let ids = queue.numbers(2000).map { "\($0)" }.joined(separator: " ")
+        expect(queue.runner.run("XNACK s g FAIL IDS 2000 \(ids)"), equals: ":2000\r\n")
+        return queue
+    }
+
+    @Test("retries take their tenant's turns, ahead of its new jobs") func retries() {
+        var queue = queueWithRetries()
+        queue.add("abbc")
+        expect(queue.numbers(3).sorted(), equals: [1, 2002, 2004])
+        expect(queue.numbers(2).sorted(), equals: [2, 2003])
+        expect([queue.figure("waiting"), queue.figure("queued")], equals: [1998, 1])
+        expect(queue.numbers(3000), equals: Array(3...2001))
+    }
+
+    @Test("a retry doesn't wait for all of another tenant's retries") func twoTenantsRetry() {
+        var queue = Queue("FAIR t BACKOFF 0 0")
+        queue.add(String(repeating: "a", count: 500) + "b")
+        expect(queue.take(501).count, equals: 501)
+        let ids = (1...501).map { "\($0)" }.joined(separator: " ")
+        _ = queue.runner.run("XNACK s g FAIL IDS 501 \(ids)")
+        expect(queue.numbers(2).sorted(), equals: [1, 501])
+    }
+
+    @Test("retries in the rotation stay pending, and can be acknowledged or deleted")
+    func pendingRetries() {
+        var queue = queueWithRetries()
+        queue.add(repeatElement("a", count: 20_000))
+        expect(queue.numbers(1), equals: [1])
+        expect(
+            queue.runner.run("XPENDING s g").hasPrefix("*4\r\n:2000\r\n$3\r\n1-0\r\n$6\r\n2000-0"))
+        expect(queue.runner.run("XCLAIM s g d 0 2 JUSTID"), equals: "*0\r\n")
+        expect(queue.runner.run("XACK s g 2"), equals: ":1\r\n")
+        expect(queue.runner.run("XDEL s 3"), equals: ":1\r\n")
+        expect(queue.numbers(2), equals: [4, 5])
+    }
+
+    @Test("after NOFAIR, retries come first again") func retriesAfterChange() {
+        var queue = queueWithRetries()
+        expect(queue.numbers(1), equals: [1])
+        queue.add("b")
+        queue.set("NOFAIR")
+        let numbers = queue.numbers(3000)
+        expect(numbers.last == 2001 && numbers.sorted() == Array(2...2001))
+    }
+
+    @Test("below feature version 16, retries precede the rotation") func earlierRetries() {
+        var queue = queueWithRetries(level: ApplyLevel.fairRetries - 1)
+        queue.add("b")
+        expect(queue.numbers(3), equals: [1, 2, 3])
+    }
+
     @Test("XPENDING and XAUTOCLAIM see the delivered jobs on both sides of a backlog")
     func hiddenBacklog() {
         var queue = Queue("FAIR t")

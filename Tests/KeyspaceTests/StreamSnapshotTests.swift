@@ -72,8 +72,7 @@ import Testing
         for limit in [3, 9] {
             let ids = keyspace[stream].deliver(
                 from: 0, to: consumer, limit: limit, byteLimit: .max, &budget, mayWait: true,
-                now: 1000,
-                work: &work)
+                rotatesRetries: true, now: 1000, work: &work)
             if let last = ids.last {
                 keyspace[stream][group: 0].giveBack(last, deliveryCount: 1, now: 1001)
             }

@@ -251,7 +251,7 @@ enum PartitionRequests {
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
         let reading = try GroupReading(
             request, options, key: options.keys.lowerBound, keyspace, &context)
-        guard reading.hasNothing(options, keyspace, present: context.present) else {
+        guard reading.hasNothing(options, keyspace, context) else {
             return reply.integer(1)
         }
         // One of those who wait for the same is going to take it.

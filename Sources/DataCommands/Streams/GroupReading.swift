@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Primitives
 import RESP
 
 /// What `XREADGROUP` does to one stream: first it takes entries for the consumer, then it writes them.
@@ -123,13 +124,13 @@ struct GroupReading {
     /// Whether the consumer gets nothing and has been seen lately, so that nothing would change.
     func changesNothing(
         _ consumerName: Span<UInt8>, _ options: StreamReadOptions,
-        _ keyspace: borrowing Keyspace, present: Int64
+        _ keyspace: borrowing Keyspace, _ context: borrowing ExecutionContext
     ) -> Bool {
         guard let consumer = keyspace[place][group: group].findConsumer(consumerName),
-            present - keyspace[place][group: group][consumer: consumer].seenTime
+            context.present - keyspace[place][group: group][consumer: consumer].seenTime
                 < Self.seenTimePrecision
         else { return false }
-        guard let historyStart else { return hasNothing(options, keyspace, present: present) }
+        guard let historyStart else { return hasNothing(options, keyspace, context) }
         guard let first = historyStart.next else { return true }
         var isEmpty = true
         keyspace[place][group: group].forEachPending(in: first...(.largest), of: consumer) {
@@ -142,12 +143,14 @@ struct GroupReading {
 
     /// Whether no consumer would get anything that it hasn't got yet.
     func hasNothing(
-        _ options: StreamReadOptions, _ keyspace: borrowing Keyspace, present: Int64
+        _ options: StreamReadOptions, _ keyspace: borrowing Keyspace,
+        _ context: borrowing ExecutionContext
     ) -> Bool {
         var isEmpty = true
         if let idleTime = options.claimedIdleTime {
             keyspace[place][group: group].forEachPending(
-                deliveredUpTo: max(present - idleTime, 0)
+                deliveredUpTo: max(
+                    context.latestDelivery(idleFor: idleTime, at: context.present), 0)
             ) { _, _ in
                 isEmpty = false
                 return false
@@ -156,7 +159,7 @@ struct GroupReading {
         guard isEmpty else { return false }
         let hasNew = newRange(in: keyspace[place]) != nil
         return isQueue
-            ? !keyspace[place][group: group].mayDeliver(hasNewEntries: hasNew, now: present)
+            ? !keyspace[place][group: group].mayDeliver(hasNewEntries: hasNew, now: context.present)
             : !hasNew
     }
 
@@ -194,7 +197,8 @@ struct GroupReading {
                     ids = stream.deliver(
                         from: group, to: consumer, limit: options.count - claimed.count,
                         byteLimit: Self.newByteLimit, &budget,
-                        mayWait: context.mayWait && options.waitMilliseconds != nil, now: now,
+                        mayWait: context.mayWait && options.waitMilliseconds != nil,
+                        rotatesRetries: context.level >= ApplyLevel.fairRetries, now: now,
                         work: &work)
                     context.report.add(commonWork: work)
                 } else {

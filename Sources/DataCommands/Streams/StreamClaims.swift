@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Primitives
 import RESP
 
 /// Pending entries that go from one consumer to another.
@@ -25,7 +26,8 @@ extension Stream {
         let now = context.now
         var claimed: [ClaimedEntry] = []
         var gone: [StreamID] = []
-        self[group: group].forEachPending(deliveredUpTo: max(now - idleTime, 0)) { id, pending in
+        let latest = max(context.latestDelivery(idleFor: idleTime, at: now), 0)
+        self[group: group].forEachPending(deliveredUpTo: latest) { id, pending in
             if hasEntry(id) {
                 guard budget.admit(id, of: self) else { return false }
                 claimed.append(
@@ -164,6 +166,16 @@ extension Stream {
         var pending = pending
         pending.consumer = number
         self[group: group].setPending(id, pending)
+    }
+}
+
+extension ExecutionContext {
+    /// The latest delivery time of an entry that has been idle for `idleTime`. A stream that was borrowed, moved or restored can have
+    /// delivery times that this shard's clock has not reached.
+    func latestDelivery(idleFor idleTime: Int64, at time: Int64) -> Int64 {
+        if idleTime <= 0, level >= ApplyLevel.idleFromZero { return .max }
+        let (latest, hasOverflowed) = time.subtractingReportingOverflow(idleTime)
+        return hasOverflowed ? .max : latest
     }
 }
 

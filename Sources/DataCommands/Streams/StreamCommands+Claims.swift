@@ -50,11 +50,12 @@ extension StreamCommands {
         }
         guard options.first <= options.last, options.count > 0 else { return reply.array(0) }
         let (present, mostInline) = (context.present, context.inlineWork / 64)
+        let latest = context.latestDelivery(idleFor: options.idleTime, at: present)
         var found: [(id: StreamID, pending: PendingEntry)] = []
         var passedCount = 0
         group.forEachPending(in: options.first...options.last, of: consumer) { id, pending in
             passedCount += 1
-            if pending.consumer == nil || present - pending.deliveryTime >= options.idleTime {
+            if pending.consumer == nil || pending.deliveryTime <= latest {
                 found.append((id, pending))
             }
             return found.count < options.count && passedCount <= mostInline

@@ -53,7 +53,7 @@ extension StreamCommands {
         let readings = try groupReadings(request, options, keyspace, &context)
         let consumer = request[options.groupIndex + 1]
         for reading in readings
-        where !reading.changesNothing(consumer, options, keyspace, present: context.present) {
+        where !reading.changesNothing(consumer, options, keyspace, context) {
             return false
         }
         let isServed = readings.contains { $0.isServed }

@@ -12,7 +12,7 @@ package struct PendingEntry: Equatable, Sendable {
     var keyHash: UInt64 = 0
     /// No consumer of the work queue has got it yet, since others with the same value came first.
     var isNew = false
-    /// Of a new entry of a fair queue, its lane in the ``Rotation``; otherwise 0.
+    /// Its lane in a fair queue's ``Rotation``, while it is new or a due retry; otherwise 0.
     var lane: UInt64 = 0
 
     package init(consumer: Int?, deliveryTime: Int64, deliveryCount: Int) {
@@ -28,6 +28,8 @@ package struct PendingEntry: Equatable, Sendable {
     /// Whether it waits for its lane's turn, and has not been checked against `PERKEY`.
     var isQueued: Bool { isNew && deliveryTime == 0 && keyHash == 0 }
     var isInRotation: Bool { lane != 0 && !isPassedOver }
+    /// Whether it has come back, is due, and waits for its lane's turn.
+    var isRetryInRotation: Bool { lane != 0 && !isNew }
 }
 
 /// A pending entry as a group keeps it under its ID.
@@ -69,7 +71,7 @@ struct StoredPendingEntry {
         entry.isNew = returns & 1 == 1
         entry.keyHash = keyHash
         guard offset < payload.count else { return }
-        guard entry.isNew, entry.consumer == nil, count == 0,
+        guard entry.consumer == nil, entry.isNew ? count == 0 : entry.isWaiting,
             let lane = ShortNumber.read(payload, at: &offset), offset == payload.count
         else { return nil }
         entry.lane = lane
@@ -97,7 +99,7 @@ struct StoredPendingEntry {
         numbers.append(UInt64(truncatingIfNeeded: entry.deliveryCount))
         numbers.append(order)
         let returns = UInt64(entry.returnCount) << 1 | (entry.isNew ? 1 : 0)
-        if returns != 0 || entry.keyHash != 0 {
+        if returns != 0 || entry.keyHash != 0 || entry.lane != 0 {
             numbers.append(returns)
             numbers.append(entry.keyHash)
             if entry.lane != 0 { numbers.append(entry.lane) }

@@ -5,8 +5,10 @@ struct Rotation: ~Copyable {
     /// For entries without the field, and for the remaining backlog of a queue that is no longer fair.
     static var commonLane: UInt64 { 1 }
 
-    /// A ``PendingReference`` for each entry, by lane and position. It follows from the group's pending entries.
+    /// A ``PendingReference`` for each new entry, by lane and position. It follows from the group's pending entries.
     var entries = BlockTree(blockByteCount: 1024)
+    /// The same for due retries, which precede the new entries of their lane.
+    var retries = BlockTree(blockByteCount: 1024)
     /// The lane that had the last turn; 0 before the first.
     private(set) var lastLane: UInt64 = 0
 
@@ -23,11 +25,32 @@ struct Rotation: ~Copyable {
     ///
     /// - Complexity: O(log n).
     var next: StreamID? {
-        let following = entries.firstKey(notBefore: BlockTreeKey(lastLane &+ 1, 0))
-        guard let key = following ?? entries.firstKey, let payload = entries.find(key) else {
-            return nil
+        first(from: lastLane &+ 1) ?? first(from: 0)
+    }
+
+    var isEmpty: Bool { entries.count == 0 && retries.count == 0 }
+    var byteCount: Int { entries.byteCount + retries.byteCount }
+    var memoryByteCount: Int { entries.memoryByteCount + retries.memoryByteCount }
+
+    private func first(from lane: UInt64) -> StreamID? {
+        let new = entries.firstKey(notBefore: BlockTreeKey(lane, 0))
+        if let retry = retries.firstKey(notBefore: BlockTreeKey(lane, 0)),
+            retry.high <= new?.high ?? .max, let payload = retries.find(retry)
+        {
+            return PendingReference(trusted: payload, 0).id
         }
+        guard let new, let payload = entries.find(new) else { return nil }
         return PendingReference(trusted: payload, 0).id
+    }
+
+    /// The due retries, by lane.
+    var retryIDs: [StreamID] {
+        var ids: [StreamID] = []
+        retries.forEach(in: .first ... .last) { _, payload in
+            ids.append(PendingReference(trusted: payload, 0).id)
+            return true
+        }
+        return ids
     }
 
     mutating func noteTurn(of lane: UInt64) { lastLane = lane }

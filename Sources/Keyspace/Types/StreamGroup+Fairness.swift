@@ -36,6 +36,28 @@ extension StreamGroup {
         return nil
     }
 
+    /// Moves due retries into their lanes, as many as `source` allows. The others follow with later reads.
+    @inline(never)
+    mutating func rotateRetries(
+        upTo present: Int64, _ entries: borrowing BlockTree, _ source: inout Source
+    ) {
+        while let allowance = source.retryAllowance, allowance > 0,
+            let (time, id) = firstWaiting(upTo: present), var pending = stored(id)?.entry
+        {
+            source.retryAllowance = allowance - 1
+            // Blocked consumers are yet to be woken for it.
+            if time > queue.value.present {
+                queue.value.resumption = min(queue.value.resumption, time)
+            }
+            guard let payload = entries.find(BlockTreeKey(id)) else {
+                remove(id)
+                continue
+            }
+            pending.lane = queue.value.settings.lane(of: StreamEntry(payload, table: source.names))
+            replace(id, with: pending)
+        }
+    }
+
     /// Puts all unread entries into their lanes.
     fileprivate mutating func enqueueUnread(_ entries: borrowing BlockTree, _ source: inout Source)
     {
@@ -51,8 +73,14 @@ extension StreamGroup {
         }
     }
 
-    /// Sorts the undelivered entries into lanes by the present settings, in the order of their IDs.
+    /// Sorts the undelivered entries into lanes by the present settings, in the order of their IDs. Retries leave the rotation, and
+    /// the next read sorts them.
     fileprivate mutating func reassignLanes(_ entries: borrowing BlockTree, names: Span<UInt8>) {
+        for id in queue.value.rotation.retryIDs {
+            guard var pending = stored(id)?.entry else { continue }
+            pending.lane = 0
+            replace(id, with: pending)
+        }
         for id in undeliveredIDs() {
             guard var pending = stored(id)?.entry else { continue }
             pending.lane = Rotation.commonLane
@@ -111,7 +139,7 @@ extension StreamGroup {
         }
         deliveries.forEach(in: .first ... .last, add)
         queue.value.waiting.forEach(in: .first ... .last, add)
-        return ids.sorted()
+        return (ids + queue.value.rotation.retryIDs.filter(range.contains)).sorted()
     }
 }
 

@@ -25,7 +25,9 @@ extension StreamGroup {
     }
 
     /// Entries that wait to be given out again, and those that wait until another one with the same value is done.
-    package var waitingCount: Int { queue.isEmpty ? 0 : queue.value.waiting.count }
+    package var waitingCount: Int {
+        queue.isEmpty ? 0 : queue.value.waiting.count + queue.value.rotation.retries.count
+    }
     package var passedOverCount: Int { queue.isEmpty ? 0 : queue.value.passedOver.count }
 
     /// See ``WorkQueue/missedCount``.
@@ -38,7 +40,7 @@ extension StreamGroup {
     /// Whether a consumer may get something at `now`, as far as that can be told without looking at new entries.
     package func mayDeliver(hasNewEntries: Bool, now: Int64) -> Bool {
         room(now: now) > 0
-            && (hasNewEntries || hasLeavingConsumers || queuedCount > 0
+            && (hasNewEntries || hasLeavingConsumers || !queue.value.rotation.isEmpty
                 || firstWaiting(upTo: max(now, queue.value.present)) != nil)
     }
 
@@ -50,7 +52,7 @@ extension StreamGroup {
         return min(room, queue.value.room(now: now))
     }
 
-    private func firstWaiting(after start: Int64? = nil, upTo end: Int64) -> (Int64, StreamID)? {
+    func firstWaiting(after start: Int64? = nil, upTo end: Int64) -> (Int64, StreamID)? {
         if queue.value.waiting.count == 0 { return nil }
         var first: (Int64, StreamID)?
         let start = start.map { BlockTreeKey(Self.key(ofTime: $0), .max) } ?? .first
@@ -74,6 +76,8 @@ extension StreamGroup {
         var now = Int64.min
         /// How many entries may still be passed over, or be found to be gone.
         var rest = 1000
+        /// How many more due retries a fair queue may move into its rotation; `nil`: they are delivered ahead of it.
+        var retryAllowance: Int?
         /// The first entry that was skipped since it is for another group.
         var firstOfOthers: StreamID?
         /// The group's position before it read the last new entry.
@@ -144,6 +148,10 @@ extension StreamGroup {
     ) -> (id: StreamID, pending: PendingEntry, byteCount: Int)? {
         guard queue.value.recheck == nil else { return nil }
         let present = max(queue.value.present, source.now)
+        if isFair, source.retryAllowance != nil {
+            rotateRetries(upTo: present, entries, &source)
+            if let next = nextInRotation(entries, &source) { return next }
+        }
         while source.rest > 0, let (_, id) = firstWaiting(upTo: present) {
             if let payload = entries.find(BlockTreeKey(id)), let stored = stored(id) {
                 return (id, stored.entry, payload.count)
@@ -151,7 +159,9 @@ extension StreamGroup {
             remove(id)
             source.rest -= 1
         }
-        if queuedCount > 0, let next = nextInRotation(entries, &source) { return next }
+        if !queue.value.rotation.isEmpty, let next = nextInRotation(entries, &source) {
+            return next
+        }
         while source.rest > 0, queue.value.newCount < WorkQueue.mostPassedOver,
             case let position = (lastID, entriesRead), let new = takeNew(entries, source)
         {
@@ -226,7 +236,7 @@ extension StreamGroup {
         _ id: StreamID, deliveryCount: Int, delay: Int64? = nil, now: Int64
     ) {
         guard var pending = stored(id)?.entry else { return }
-        pending.consumer = nil
+        (pending.consumer, pending.lane) = (nil, 0)
         pending.returnCount += 1
         pending.deliveryCount = deliveryCount
         // Not the same for all that come back at once, but on all replicas.
@@ -397,22 +407,25 @@ extension Stream {
     ///   - byteLimit: When these have so many bytes, no more are given.
     ///   - budget: Is charged for the entries.
     ///   - mayWait: Whether the consumer waits if there is nothing.
+    ///   - rotatesRetries: Whether a fair queue's retries wait for their lane's turn (``ApplyLevel/fairRetries``).
     ///   - now: The time.
     ///   - work: Is raised by what was looked at besides, in bytes.
     /// - Returns: The entries, in the order in which they are to be answered.
     package mutating func deliver(
         from group: Int, to consumer: Int, limit: Int, byteLimit: Int,
-        _ budget: inout StreamReadBudget, mayWait: Bool, now: Int64, work: inout Int
+        _ budget: inout StreamReadBudget, mayWait: Bool, rotatesRetries: Bool, now: Int64,
+        work: inout Int
     ) -> SmallArray<StreamID> {
         let table = names.bytes
         var source = StreamGroup.Source(names: table.span, StreamProgress(of: self))
         let rest = source.rest
+        if rotatesRetries { source.retryAllowance = rest }
         if let undo { beginRecording(group: group, in: undo) }
         defer { if undo != nil { parts.value.setRecorder(nil, ofGroup: group) } }
         let ids = parts.value[group: group].deliver(
             to: consumer, limit: limit, byteLimit: byteLimit, &budget, mayWait: mayWait, now: now,
             entries: entries, &source)
-        work += (rest - source.rest) * 256
+        work += (2 * rest - source.rest - (source.retryAllowance ?? rest)) * 256
         if let first = source.firstOfOthers { lookForDone(from: first) }
         return ids
     }

@@ -1,4 +1,5 @@
 import BasicContainers
+import Primitives
 
 /// A group of consumers: each entry is given to one of them, and is pending until it is acknowledged.
 ///
@@ -241,6 +242,9 @@ package struct StreamGroup: ~Copyable {
     /// Adds a pending entry, or changes the one with `id`.
     package mutating func setPending(_ id: StreamID, _ entry: PendingEntry) {
         removeLeft()
+        var entry = entry
+        // Claims and the like take an entry out of its rotation.
+        entry.lane = 0
         replace(id, with: entry)
     }
 
@@ -265,6 +269,8 @@ package struct StreamGroup: ~Copyable {
         _read {
             if entry.isPassedOver {
                 yield queue.value.passedOver
+            } else if entry.isRetryInRotation {
+                yield queue.value.rotation.retries
             } else if entry.lane != 0 {
                 yield queue.value.rotation.entries
             } else if entry.isWaiting {
@@ -276,6 +282,8 @@ package struct StreamGroup: ~Copyable {
         _modify {
             if entry.isPassedOver {
                 yield &queue.value.passedOver
+            } else if entry.isRetryInRotation {
+                yield &queue.value.rotation.retries
             } else if entry.lane != 0 {
                 yield &queue.value.rotation.entries
             } else if entry.isWaiting {
@@ -501,13 +509,15 @@ package struct StreamGroup: ~Copyable {
     ///   - id: The entry's.
     ///   - payload: What a snapshot has of it.
     ///   - isFromClient: See ``SnapshotDecoder/isFromClient``.
+    ///   - level: See ``SnapshotDecoder/level``.
     /// - Returns: Whether `payload` is one that the group can have.
     mutating func restorePending(
-        _ id: StreamID, _ payload: Span<UInt8>, isFromClient: Bool
+        _ id: StreamID, _ payload: Span<UInt8>, isFromClient: Bool, level: UInt16
     ) -> Bool {
         guard let stored = StoredPendingEntry(payload, id),
             stored.payload(id).span.isSame(as: payload), self.stored(id) == nil,
             isPossible(stored.entry), !isFromClient || stored.isSafe,
+            level >= ApplyLevel.fairRetries || !stored.entry.isRetryInRotation,
             !self[listOf: stored.entry].has(listKey(of: stored))
         else { return false }
         if let consumer = stored.entry.consumer {

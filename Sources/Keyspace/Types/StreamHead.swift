@@ -188,16 +188,19 @@ struct StreamFilling {
     private var missing: [UInt64] = []
     private var tree = 0
     private let isFromClient: Bool
+    private let level: UInt16
 
     /// - Parameters:
     ///   - head: The bytes of a ``StreamHead``.
     ///   - stream: An empty one.
     ///   - isFromClient: See ``SnapshotDecoder/isFromClient``.
+    ///   - level: See ``SnapshotDecoder/level``.
     /// - Throws: What is wrong with the bytes.
     init(
-        _ head: [UInt8], _ stream: inout Stream, isFromClient: Bool = false
+        _ head: [UInt8], _ stream: inout Stream, isFromClient: Bool = false,
+        level: UInt16 = ApplyLevel.newest
     ) throws(DecodingFailure) {
-        self.isFromClient = isFromClient
+        (self.isFromClient, self.level) = (isFromClient, level)
         var reader = HeadReader(head, isFromClient: isFromClient)
         stream.lastID = try reader.id()
         stream.greatestDeletedID = try reader.id()
@@ -370,7 +373,7 @@ struct StreamFilling {
         while tree < missing.count, missing[tree] == 0 { tree += 1 }
         guard tree < missing.count else { return false }
         missing[tree] -= 1
-        return stream.restore(key, payload, tree: tree, isFromClient: isFromClient)
+        return stream.restore(key, payload, tree: tree, isFromClient: isFromClient, level: level)
     }
 
     /// Whether all elements have come.

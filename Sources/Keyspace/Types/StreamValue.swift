@@ -169,7 +169,8 @@ extension SnapshotDecoder {
         keyspace.addStream(key, at: &place)
         if deadline != Keyspace.noDeadline { keyspace.setDeadline(deadline, at: &place) }
         let stream = keyspace.findStream(at: place)
-        let filling = try StreamFilling(head, &keyspace[stream], isFromClient: isFromClient)
+        let filling = try StreamFilling(
+            head, &keyspace[stream], isFromClient: isFromClient, level: level)
         guard level >= ApplyLevel.streamOptions || !keyspace[stream].hasOptions else {
             throw DecodingFailure(what: "head of a stream", offset: 0)
         }

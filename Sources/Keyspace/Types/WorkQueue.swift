@@ -140,12 +140,12 @@ struct WorkQueue: ~Copyable {
     }
 
     var byteCount: Int {
-        waiting.byteCount + passedOver.byteCount + underWay.byteCount + rotation.entries.byteCount
+        waiting.byteCount + passedOver.byteCount + underWay.byteCount + rotation.byteCount
     }
 
     var memoryByteCount: Int {
         MemoryLayout<WorkQueue>.size + waiting.memoryByteCount + passedOver.memoryByteCount
-            + underWay.memoryByteCount + rotation.entries.memoryByteCount + settings.keyField.count
+            + underWay.memoryByteCount + rotation.memoryByteCount + settings.keyField.count
             + settings.fairField.count
     }
 
@@ -156,6 +156,7 @@ struct WorkQueue: ~Copyable {
         var freed = waiting.freeSome(limit: limit)
         if freed < limit { freed += passedOver.freeSome(limit: limit - freed) }
         if freed < limit { freed += rotation.entries.freeSome(limit: limit - freed) }
+        if freed < limit { freed += rotation.retries.freeSome(limit: limit - freed) }
         return freed < limit ? freed + underWay.freeSome(limit: limit - freed) : freed
     }
 }
