@@ -189,7 +189,7 @@ let package = Package(
             [
                 "Primitives", "RESP", "Keyspace", "Commands", "Consensus", "Topology",
                 "Journal", "Lua", "Telemetry", "NodeProtocol", "Forwarding", "PubSub",
-                "Replication", "ScatterGather", "Sessions", "ShardState",
+                "Replication", "ScatterGather", "Sessions", "ShardState", deque,
             ]),
         .target(
             name: "Workloads", dependencies: ["Primitives", "RESP", "Commands", "NodeProtocol"],

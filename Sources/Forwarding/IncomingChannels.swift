@@ -420,12 +420,22 @@ package struct IncomingChannels: ~Copyable {
             || services.connections.clusterPause.isActive
             || services.connections[session].isReplyHeld
                 && onlyReads(session, services)
+            || isQueuedInVain(session, services)
         {
             close(session, using: &services)
         } else {
             channels[session]?.isAbandoned = true
             services.connections.cancelWait(of: session, before: .max)
         }
+    }
+
+    /// Whether the requests of a closed channel wait behind those of other clients, and its node no longer needs them to run.
+    private func isQueuedInVain(_ session: SessionIndex, _ services: borrowing LoopServices) -> Bool
+    {
+        guard let channel = channels[session] else { return false }
+        return services.connections[session].isCongested
+            && services.cluster.knows(ApplyLevel.abandonedRequests, channel.address.origin.node)
+            && channel.requests.allSatisfy { $0.occasion == .first || $0.occasion == .shadow }
     }
 
     private func onlyReads(_ session: SessionIndex, _ services: borrowing LoopServices) -> Bool {

@@ -42,6 +42,8 @@ package struct LoopSettings: Sendable {
     package var forwardedByteCount = 4 << 20
     /// Requests wait once a shard has this much proposed and not yet applied.
     package var proposalByteCount = 32 << 20
+    /// The ``CommandReport/work`` of one round of a shard's ``WorkWindow``: about 20 ms.
+    package var roundWork = 16 << 20
     /// Whether the memory for scripts is acquired at the start. Simulated loops wait for their first script.
     package var preparesScripts = false
     /// Snapshot chunk size: how much is written at a time, and how much is sent.

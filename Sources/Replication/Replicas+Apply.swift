@@ -180,8 +180,10 @@ extension Replicas: ApplyHost {
             // The entry may have waited long for its commit: what a read tells of remaining time counts from now.
             let present = applying.batch == nil ? 0 : shards[index].stamp(now: now)
             let isDone: Bool
+            let workBefore = services.executor.workInTurn
             (cost, isDone) = applier.run(
                 &applying, budget: budget, present: present, &self, &services)
+            shards[index].noteWork(services.executor.workInTurn &- workBefore)
             if applying.context.report.isSuspended {
                 partlyApplied.append(applying)
                 lend(index, now: now, using: &services)

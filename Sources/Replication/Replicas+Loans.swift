@@ -61,6 +61,7 @@ extension Replicas {
             job.request, &outcome, &self, &services)
         applyMark.end()
         if !job.request.isRead { local.replayWork += outcome.work }
+        shards[index].noteWork(outcome.work)
         partlyApplied[position].resume(after: job.request, context: context)
         serveConfirmedReads(of: index, now: now, using: &services)
         // The writes that have waited must not be admitted by the former counts.
@@ -233,6 +234,11 @@ extension Replicas {
 
     package func isLent(_ slot: SlotID) -> Bool {
         shard(of: slot).map { shards[$0].loan != nil } ?? false
+    }
+
+    /// The shards whose requests queue for the ``WorkWindow``. They may take long, and must not time out meanwhile.
+    package func congestedShards(now: Instant) -> [GroupID] {
+        roster.due.filter { shards[$0].window.isCongested(now: now) }.map { shards[$0].group }
     }
 
     /// Whether a request may be unanswered only because a worker has held up the shard's log.

@@ -38,9 +38,13 @@ extension Replicas {
                 return .wait(.round(group))
             }
             guard
-                hasRoom(shard, for: request.bytes.count, limit: services.settings.proposalByteCount)
+                hasRoom(
+                    shard, for: request.bytes.count, limit: services.settings.proposalByteCount)
             else {
                 return .wait(.backlog(group))
+            }
+            guard entersWindow(row, of: shard, now: now, services) else {
+                return .wait(.window(group))
             }
             readAfterWrite(
                 request.bytes, at: location, on: shard, for: requester,
@@ -57,6 +61,13 @@ extension Replicas {
             {
                 services.statistics.leaseReads += 1
                 return disposition
+            }
+            // A loan would close before the read's turn came.
+            guard
+                entersWindow(row, of: shard, now: now, services)
+                    || !shards[shard].ownedMachine.ledger.isEmpty
+            else {
+                return .wait(.window(group))
             }
             return readAfterEntry(
                 request.bytes, at: location, on: shard, for: requester, using: &services)

@@ -42,6 +42,7 @@ extension Replicas {
         let isAsleep = shards[shard].raft.isAsleep
         if !isPolling, !isAudit { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
         if isAsleep, !isAudit { activate(shard) }
+        if !isAudit { shards[shard].window.age(now: now.boot) }
         let standing = shards[shard].raft.standing(now: now)
         let isSplitting = self.isSplitting(shard)
         let isReadable =
@@ -94,6 +95,7 @@ extension Replicas {
         guard
             request.count < services.executor.table.rows[row].onlyLoggedCount
                 || !services.executor.table.rows[row].mayGrow
+                    && !services.executor.table.rows[row].isMetered
                     && isBehindOwnWrite(requester.session, shard, services),
             hasCertainRoom(shard, for: request.bytes.count, services),
             services.connections[requester.session].roundReadCount == 0
@@ -206,6 +208,9 @@ extension Replicas {
         {
             services.statistics.dryRuns += 1
             return .executed
+        }
+        guard entersWindow(row, of: shard, now: now, services) || terms.hasBorrowedKey else {
+            return .wait(.window(group))
         }
         if estimate.scriptByteCount > 0 || estimate.copyCount > 0, !view.lacksRoom,
             mustAwaitReservations(
@@ -444,6 +449,16 @@ extension Replicas {
         let open = shards[shard].openByteCount
         return shards[shard].proposedByteCount &+ open < limit
             && (open == 0 || open &+ byteCount <= limit)
+    }
+
+    /// Whether the ``WorkWindow`` lets a request into the log. One that full disks will refuse doesn't wait.
+    @inline(__always)
+    mutating func entersWindow(
+        _ row: Int, of shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
+    ) -> Bool {
+        !services.executor.table.rows[row].isMetered
+            || shards[shard].enterWindow(roundWork: services.settings.roundWork, now: now.boot)
+            || shards[shard].view.lacksRoom
     }
 
     /// Whether the open batch stays small with a request. Many of some hundred KB would else become one entry while the disk

@@ -179,6 +179,7 @@ package struct Shard: ~Copyable {
     /// Whether it waits in the loop's ``BacklogQueue``.
     var isInBacklog = false
     var expiryPacer = ExpiryPacer()
+    var window = WorkWindow()
 
     package var open = Batch()
     /// That of ``open``; empty until its first command.
@@ -262,6 +263,21 @@ package struct Shard: ~Copyable {
     mutating func resolve(through operation: UInt64) {
         resolvedOperation = max(resolvedOperation, operation)
     }
+
+    /// Whether a request that has waited for the ``WorkWindow`` should be tried again. Behind a worker it may get `-BUSY`.
+    package mutating func pollWindow() -> Bool {
+        window.poll(resolved: resolvedOperation) || loan != nil
+    }
+
+    /// Admits a ``DispatchTable/Row/isMetered`` request to the log, or returns `false` if it must wait.
+    @inline(__always)
+    mutating func enterWindow(roundWork: Int, now: Instant) -> Bool {
+        window.admit(
+            after: lastOperation, resolved: resolvedOperation, roundWork: roundWork, now: now)
+    }
+
+    @inline(__always)
+    mutating func noteWork(_ work: Int) { window.note(work: work, resolved: resolvedOperation) }
 
     /// Whether writes wait for a cancelled blocking request to be applied. Only then can its end enter the log ahead of them.
     package var holdsWrites: Bool { resolvedOperation < cancelledOperation }

@@ -135,6 +135,10 @@ extension LoopShell {
     private func received(_ bytes: Span<UInt8>, from id: ConnectionID) {
         needsEndOfTurn = true
         core.clientReceived(id, bytes, now: eventTime())
+        // The effect would come only after many more reads of this socket.
+        if bytes.count >= ClientBudget.smallByteCount, core.isPaused(id) {
+            client(id)?.connection.pause()
+        }
     }
 
     /// Sends what the core has for the client, as far as the socket takes it.

@@ -64,6 +64,18 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(held(after: 1000), equals: [2])
     }
 
+    @Test("admits the smallest held request too, once the line is long") func longLine() {
+        var budget = makeBudget([])
+        for index in 0..<9 {
+            let awaited = index == 4 || index == 6 ? 20_000 : 90_000
+            budget.record(
+                Use(requestByteCount: 17_000, isHeld: true, awaitedByteCount: awaited),
+                of: SessionIndex(index))
+        }
+        for milliseconds in [0, 1000, 1025] { budget.review(now: at(milliseconds)) }
+        expect((0..<9).filter { !budget.holdsInput(of: SessionIndex($0)) }, equals: [0, 1, 6])
+    }
+
     @Test("closes the longest stalled clients, and no more than it must") func stalls() {
         var budget = makeBudget(Array(repeating: unread(34_000), count: 3))
         expect(closed(budget, after: 1500), equals: [])

@@ -40,7 +40,13 @@ def test_a_full_queue_drains(library: str, options: str) -> None:
 @pytest.mark.parametrize("entry, options", [("leader", "--slow-clients 200 --kinds readers"), ("proxy", "--slow-clients 40")])
 def test_slow_clients_stay_within_the_recommended_memory(entry: str, options: str) -> None:
     table = run("clients", "--entry", entry, "--stall", "1", *options.split(), *CALM)
-    assert re.search(rf"^\| \d+ slow .* 358 MiB \| {entry} \| \d+ MiB, .* \| ok \|$", table, re.MULTILINE), table
+    assert re.search(rf"^\| \d+ slow .* 512 MiB \| {entry} \| \d+ MiB, .* \| ok \|$", table, re.MULTILINE), table
+
+
+@pytest.mark.parametrize("entry", ["leader", "proxy"])
+def test_other_writes_pass_a_pipeline_of_slow_scripts(entry: str) -> None:
+    table = run("pipeline", "--entry", entry, "--pipeline", "300", *CALM)
+    assert re.search(rf"^\| A pipeline of 300 slow scripts \| {entry} \| another write waits for \d+ .* \| ok \|$", table, re.MULTILINE), table
 
 
 def test_all_connections_reconnect_at_once() -> None:

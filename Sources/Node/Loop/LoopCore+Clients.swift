@@ -47,11 +47,12 @@ extension LoopCore {
         return index
     }
 
-    /// The client's socket has failed or was reset. The requests that it has delivered still run.
+    /// The client's socket has failed or was reset. The requests that it has delivered still run, unless the ``OverloadGate`` drops them.
     ///
     /// - Returns: Whether the session has ended. Otherwise ``LoopEffect/dropClient(_:)`` follows when it does.
     package mutating func clientDisconnected(_ id: ConnectionID, now: Moment) -> Bool {
         guard let index = services.connections.session(id) else { return true }
+        if dropIfAbandoned(index, now: now) { return false }
         endInput(of: index, now: now)
         if HalfClosedClients.isFinished(services.connections[index]) {
             clientClosed(id, now: now)
@@ -79,9 +80,19 @@ extension LoopCore {
 
     /// The client has closed its sending side. It gets the replies that it is owed, and is then closed.
     package mutating func clientHalfClosed(_ id: ConnectionID, now: Moment) {
-        guard let index = services.connections.session(id) else { return }
+        guard let index = services.connections.session(id),
+            !dropIfAbandoned(index, now: now)
+        else { return }
         halfClosed.add(index, isDisconnected: false, now: now.boot, in: services.connections)
         endInput(of: index, now: now)
+    }
+
+    /// Ends the session of a client that has timed out during an overload, without running its input.
+    private mutating func dropIfAbandoned(_ index: SessionIndex, now: Moment) -> Bool {
+        guard overload.noteDeparture(of: index, now: now.boot, &services) else { return false }
+        services.connections[index].hasInputEnded = true
+        drop(index, now: now)
+        return true
     }
 
     /// The node is about to stop, and reads nothing more from the client.
@@ -95,6 +106,9 @@ extension LoopCore {
         if services.connections[index].hasArrived {
             services.connections[index].hasArrived = false
             if services.connections[index].waitReason == nil { useInput(of: index, now: now) }
+        }
+        if services.connections[index].waitReason == .admission {
+            services.connections.suspend(index, until: .turn, now: now)
         }
         if services.connections[index].waitReason == .readIndex {
             // Writes may follow the read, so the input is forwarded now.
@@ -400,6 +414,11 @@ extension LoopCore {
         return services.connections[index].unsentByteCount > 0
     }
 
+    /// Whether nothing more is to be read from the connection until ``LoopEffect/resumeClient(_:)``.
+    package func isPaused(_ id: ConnectionID) -> Bool {
+        services.connections.session(id).map { services.connections[$0].isPaused } ?? false
+    }
+
     /// Whether all that the connection has asked for is answered, and the answers have left.
     package func owesNothing(_ id: ConnectionID) -> Bool {
         guard let index = services.connections.session(id) else { return true }
@@ -556,13 +575,18 @@ extension LoopCore {
         return services.outbox.isSendingReply(to: address)
     }
 
-    private func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool {
+    private mutating func isOver(_ reason: WaitReason, for index: SessionIndex, now: Moment) -> Bool
+    {
         switch reason {
         case .backlog(let group):
             replicas.shardIndexes[group].map {
                 !replicas.shards[$0].isLeader
                     || !replicas.shards[$0].holdsWrites
                         && replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
+            } ?? true
+        case .window(let group):
+            replicas.shardIndexes[group].map {
+                !replicas.shards[$0].isLeader || replicas.shards[$0].pollWindow()
             } ?? true
         case .longRequest(let group):
             replicas.shardIndexes[group].map { replicas.shards[$0].longRequest == nil } ?? true
@@ -579,7 +603,7 @@ extension LoopCore {
         case .turn: !services.isTurnSpent
         case .migration: !migrator.holds(index)
         case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause,
-            .requestMemory:
+            .requestMemory, .admission:
             services.connections.isOver(reason, for: index, now: now)
         }
     }

@@ -37,7 +37,8 @@ extension LoopCore {
         reporter.noteRoundTrip(to: services.connections[index].database)
         if services.settings.hasLoopAffinity { considerMigration(of: index, now: now) }
         if services.connections[index].input.isEmpty,
-            services.connections[index].waitReason == nil
+            services.connections[index].waitReason == nil,
+            !overload.isActive || overload.admits(bytes, of: index, now: now, &services)
         {
             if arrive(bytes, of: index) { return }
             let used = useRequests(in: bytes, of: index, after: nil, now: now)

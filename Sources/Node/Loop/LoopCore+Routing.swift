@@ -602,7 +602,8 @@ extension LoopCore {
         if replicas.hasEvents { takeReplicaEvents(now: now) }
         guard case .wait(let reason) = disposition else { return true }
         // The client's own earlier requests, a worker and the leader's backlog may take as long as they like.
-        if [.turn, .replyMemory, .busy(record.group), .backlog(record.group)].contains(reason) {
+        let group = record.group
+        if [.turn, .replyMemory, .busy(group), .backlog(group), .window(group)].contains(reason) {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }
         return false

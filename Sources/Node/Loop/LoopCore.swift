@@ -48,6 +48,7 @@ package struct LoopCore: ~Copyable {
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
     var spareClients = SpareClients()
+    var overload = OverloadGate()
     private var clientEvictor = ClientEvictor()
     var migrator: ClientMigrator
     /// Requests that came one by one in this turn.
@@ -140,6 +141,7 @@ package struct LoopCore: ~Copyable {
         if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
         clientEvictor.review(now: now.boot, &services)
         if !spareClients.isEmpty { spareClients.tick(now: now.boot, &services) }
+        overload.tick(now: now.boot, &services)
         dropStalledClients(now: now)
         dropIdleClients(now: now)
         scriptSeeds.tick(now: now.boot)
@@ -159,7 +161,8 @@ package struct LoopCore: ~Copyable {
         incoming.report(
             busy: busy + announcements.delayedGroups + relaying + replicas.shardsBuildingIndexes
                 + replicas.pausedShards(areDrained: false)
-                + services.connections.groupsHoldingReplies,
+                + services.connections.groupsHoldingReplies
+                + replicas.congestedShards(now: now.boot),
             now: now, using: &services)
         resumeSuspended(now: now)
         reporter.tick(now: now.boot, replicas, &services)
@@ -231,7 +234,8 @@ package struct LoopCore: ~Copyable {
         migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
         if services.outbox.mayHoldReplies { services.connections.probesReplies = true }
-        hasWaitedForTurn = services.isTurnSpent || hasExchanged
+        let hasAdmitted = overload.isActive && overload.endTurn(now: now, &services.connections)
+        hasWaitedForTurn = services.isTurnSpent || hasExchanged || hasAdmitted
         services.endTurn()
         if hasWaitedForTurn || replicas.hasApplyBacklog {
             services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))

@@ -240,6 +240,7 @@ struct InfoReply {
         section.add("martlet_forwards_resent", statistics.forwardRefusals)
         section.add("martlet_unknown_outcomes", statistics.unknownOutcomes)
         section.add("martlet_stalled_clients", statistics.stalledClients)
+        section.add("martlet_abandoned_clients", statistics.abandonedClients)
         section.add("martlet_client_migrations", statistics.clientMigrations)
         section.add("martlet_relayed_frames", statistics.relayedFrames)
         section.add("martlet_longest_turn_usec", statistics.longestTurn)

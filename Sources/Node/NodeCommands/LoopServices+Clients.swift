@@ -58,8 +58,10 @@ extension LoopServices {
         case .pause: true
         case .replies:
             connections[index].waitNumber != nil || connections[index].waitsToBeServed
-        case .leader, .backlog, .busy, .memory, .longRequest, .longReply, .replyMemory,
-            .requestMemory, .round, .readIndex, .output, .pendingReplies, .turn, .migration, nil:
+        case .leader, .backlog, .window, .busy, .memory, .longRequest, .longReply, .replyMemory,
+            .requestMemory, .round, .readIndex, .output, .pendingReplies, .turn, .migration,
+            .admission,
+            nil:
             false
         }
     }

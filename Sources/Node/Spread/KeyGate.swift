@@ -211,6 +211,7 @@ struct KeyGate {
             }
         }
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
+        terms.hasBorrowedKey = ownership.hasBorrowedKey
         if let cause = want?.memoryError {
             if let error = services.executor.memoryError(row, request, cause: cause),
                 !Self.isRepeatedOnce(

@@ -11,6 +11,8 @@ package struct ClientBudget: Sendable {
     /// A client with less than this in each direction is not counted, and never waits or is closed.
     package static var smallByteCount: Int { 16 << 10 }
     private static var patienceMilliseconds: Int { 2000 }
+    /// Once the oldest held client has waited this long, those in line are likely to stall too, and smaller requests no longer wait for all of them.
+    static var longWaitMilliseconds: Int { 1000 }
     private static var leastPatienceMilliseconds: Int { 20 }
     /// How much longer a client may stall if the node holds its input, or if it may have taken a job.
     private static var leniency: Int { 5 }
@@ -29,6 +31,8 @@ package struct ClientBudget: Sendable {
         var isOutputUnread = false
         /// Whether its input is not being read, although it may have more to send.
         var isHeld = false
+        /// The size that its held request is known to reach.
+        var awaitedByteCount = 0
 
         /// Many clients read only when they have sent their whole pipeline.
         fileprivate var maySend: Bool { isInputAwaited || isHeld || isOutputUnread }
@@ -65,6 +69,7 @@ package struct ClientBudget: Sendable {
     /// The sessions that had an account since the last review, oldest first.
     private(set) var holders: [SessionIndex] = []
     private var (requests, replies) = (Pool(), Pool())
+    private var wasSmallestAdmitted = false
 
     /// Whether only admitted clients' large requests are read.
     package private(set) var holdsRequests = false
@@ -113,11 +118,12 @@ package struct ClientBudget: Sendable {
         compareWithLimit()
     }
 
-    /// Drops closed accounts, and admits the oldest held request unless an admitted one is arriving. All holders must be recorded first.
+    /// Drops closed accounts, and admits a held request unless an admitted one is arriving: the oldest, or in a long line every other time the
+    /// smallest, and among equals the newest. All holders must be recorded first.
     mutating func review(now: Instant) {
         (requests.largestByteCount, replies.largestByteCount) = (0, 0)
         var (keptCount, admittedByteCount, isArriving) = (0, 0, false)
-        var next: SessionIndex?
+        var held: (oldest: SessionIndex, smallest: SessionIndex)?
         var largestAdmitted: (index: SessionIndex, byteCount: Int)?
         for position in holders.indices {
             let index = holders[position]
@@ -140,8 +146,11 @@ package struct ClientBudget: Sendable {
                 }
                 let silence = now.milliseconds(since: receivedAt)
                 if silence < Self.leastPatienceMilliseconds { isArriving = true }
-            } else if account.use.isHeld, next == nil {
-                next = index
+            } else if account.use.isHeld {
+                let smallest = held?.smallest ?? index
+                let isSmaller =
+                    account.use.awaitedByteCount <= accounts[smallest.rawValue].use.awaitedByteCount
+                held = (held?.oldest ?? index, isSmaller ? index : smallest)
             }
         }
         holders.removeLast(holders.count - keptCount)
@@ -158,8 +167,11 @@ package struct ClientBudget: Sendable {
             }
         }
         // Whole requests that wait for their shard will make room, and admitting more would only lengthen that line.
-        guard let next, !isArriving, admittedByteCount <= limit / 2, waitingByteCount <= limit / 2
+        guard let held, !isArriving, admittedByteCount <= limit / 2, waitingByteCount <= limit / 2
         else { return }
+        let wait = now.milliseconds(since: accounts[held.oldest.rawValue].receivedAt ?? now)
+        wasSmallestAdmitted = !wasSmallestAdmitted && wait >= Self.longWaitMilliseconds
+        let next = wasSmallestAdmitted ? held.smallest : held.oldest
         (accounts[next.rawValue].isAdmitted, accounts[next.rawValue].receivedAt) = (true, now)
     }
 

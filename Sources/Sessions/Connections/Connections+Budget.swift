@@ -12,14 +12,15 @@ extension Connections {
         {
             sessions[index].arrivingByteCount = 0
         }
-        let use = sessions[index].bufferUse
+        var use = sessions[index].bufferUse
+        if use.isHeld { use.awaitedByteCount = awaitedByteCount(of: index) }
         guard sessions[index].isBudgeted || !use.isSmall else { return }
         sessions[index].isBudgeted = !use.isSmall
         budget.record(use, of: index)
         if budget.holdsReplies { probesReplies = true }
     }
 
-    /// Recounts all holders, and lets those go on that need no longer wait.
+    /// Recounts all holders, and resumes those that no longer need to wait.
     package mutating func reviewBudget(now: Instant, into outbox: inout Outbox) {
         budgetTime = now
         for index in budget.holders { recount(index) }
@@ -61,6 +62,7 @@ extension Connections {
     /// Discards a reply that must wait for the budget, and the memory that it took.
     package mutating func postpone(_ reply: consuming OpenReply, of index: SessionIndex) {
         replyByteCountInTurn += writer.replyByteCount
+        sessions[index].heldReplyByteCount = writer.replyByteCount
         cancelReply(reply)
         writer.buffer.removeAll()
         let output = exchange(&sessions[index].output, with: ByteBuffer())

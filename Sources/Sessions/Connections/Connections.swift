@@ -58,6 +58,8 @@ package struct Connections: ~Copyable {
     /// Whether any client may allow stale reads. It stays set, so that no write goes unnoticed afterwards.
     package var mayReadStale = false
     private var cancelledWaits: [CancelledWait] = []
+    /// The time of the last tick.
+    package var tickedAt = Instant.zero
     private var lastOutputCheckAt = Instant.zero
     /// Requests of clients that were answered `-UNCERTAIN`.
     package var unknownOutcomeCount = 0
@@ -205,7 +207,7 @@ package struct Connections: ~Copyable {
         sessions[index].input.append(copying: bytes)
     }
 
-    private func awaitedByteCount(of index: SessionIndex) -> Int {
+    func awaitedByteCount(of index: SessionIndex) -> Int {
         let input = sessions[index].input
         return parser(for: index).awaitedByteCount(input.span, sessions[index].partial)
     }
@@ -255,7 +257,9 @@ package struct Connections: ~Copyable {
         let byteCount = sessions[index].input.count
         if budget.holdsRequests, byteCount > ClientBudget.smallByteCount { return false }
         if sessions[index].waitsToBeServed { return byteCount < heldInputByteCount }
-        if sessions[index].waitNumber != nil || mayBePaused {
+        if sessions[index].waitNumber != nil || mayBePaused
+            || sessions[index].waitReason == .admission
+        {
             return byteCount < pausedInputByteCount
         }
         return !sessions[index].blocking.request.isEmpty && byteCount < blockingInputByteCount
@@ -283,8 +287,37 @@ package struct Connections: ~Copyable {
         _ index: SessionIndex, for sequence: UInt64, into outbox: inout Outbox
     ) {
         sessions[index].waitingSequence = sequence
-        guard sessions[index].isPaused, mustSeeEnd(of: index) else { return }
-        sessions[index].isPaused = false
+        if sessions[index].isPaused, mustSeeEnd(of: index) { unpause(index, into: &outbox) }
+    }
+
+    /// Reads from the clients in a long queue again, to see which of them leave.
+    package mutating func watchQueuedClients(into outbox: inout Outbox) {
+        guard suspended.count >= longQueueCount else { return }
+        for index in suspended
+        where sessions[index].isPaused && sessions[index].isCongested
+            && sessions[index].takesRequests && !sessions[index].hasInputEnded
+            && sessions[index].input.count < blockingInputByteCount
+        {
+            unpause(index, into: &outbox)
+        }
+    }
+
+    /// Once the line of reads that wait for the ``ClientBudget`` is long, lets the smallest go first, and among equals the newest.
+    package mutating func reorderHeldReads(now: Instant) {
+        guard probesReplies else { return }
+        let positions = suspended.indices.filter { sessions[suspended[$0]].isReplyHeld }
+        let held = positions.map { suspended[$0] }
+        let since = held.map { sessions[$0].waitsSince }.min() ?? now
+        guard now.milliseconds(since: since) >= ClientBudget.longWaitMilliseconds else { return }
+        let ordered = held.sorted {
+            (sessions[$0].heldReplyByteCount, sessions[$1].waitsSince)
+                < (sessions[$1].heldReplyByteCount, sessions[$0].waitsSince)
+        }
+        for (position, index) in zip(positions, ordered) { suspended[position] = index }
+    }
+
+    private mutating func unpause(_ index: SessionIndex, into outbox: inout Outbox) {
+        (sessions[index].isPaused, sessions[index].resumedAt) = (false, tickedAt)
         outbox.add(.resumeClient(id(of: index)))
     }
 
@@ -401,9 +434,7 @@ package struct Connections: ~Copyable {
             sessions[index].waitReason == nil || mayStillSend(index) || mustSeeEnd(of: index)
         else { return }
         if sessions[index].waitReason == nil { sessions[index].lastWaitReason = nil }
-        guard sessions[index].isPaused else { return }
-        sessions[index].isPaused = false
-        outbox.add(.resumeClient(id(of: index)))
+        if sessions[index].isPaused { unpause(index, into: &outbox) }
     }
 
     /// Whether a suspended session need not wait any more for replies, or for the end of a pause; `true` for
@@ -420,14 +451,15 @@ package struct Connections: ~Copyable {
         switch reason {
         case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
         case .round: sessions[index].roundReadCount == 0
-        case .readIndex: false
+        case .readIndex, .admission: false
         case .replies: sessions[index].hasNoPendingReplies
         case .pendingReplies:
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
                 && sessions[index].replies.readyByteCount <= settings.limits.outputPauseByteCount
                     / 2
         case .requestMemory: !budget.holdsInput(of: index)
-        case .backlog, .longRequest, .busy, .memory, .longReply, .replyMemory, .leader, .pause,
+        case .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory, .leader,
+            .pause,
             .turn, .migration:
             true
         }
@@ -464,11 +496,12 @@ package struct Connections: ~Copyable {
     package func isAwaited(_ group: GroupID) -> Bool {
         suspended.contains { index in
             switch sessions[index].waitReason {
-            case .leader(let awaited), .backlog(let awaited), .longRequest(let awaited),
+            case .leader(let awaited), .backlog(let awaited), .window(let awaited),
+                .longRequest(let awaited),
                 .busy(let awaited), .round(let awaited):
                 awaited == group
             case .memory, .longReply, .replyMemory, .requestMemory, .replies, .output,
-                .pendingReplies, .pause, .turn, .migration, .readIndex, nil:
+                .pendingReplies, .pause, .turn, .migration, .readIndex, .admission, nil:
                 false
             }
         }
@@ -621,7 +654,9 @@ package struct Connections: ~Copyable {
 private let longInputByteCount = 1 << 20
 /// How much is read behind a blocking request that is not known to block yet.
 private let blockingInputByteCount = 16 << 10
-/// How much is read from a client in a `WAIT` or a pause, in order to see it leave.
+/// From how many suspended sessions on their clients may time out in numbers.
+private let longQueueCount = 32
+/// How much is read from a client in a `WAIT`, a pause or an overload, in order to see it leave.
 private let pausedInputByteCount = 1 << 20
 /// How much is taken of what a client sends while it is blocked or reads nothing.
 private let heldInputByteCount = 64 << 20

@@ -35,6 +35,8 @@ package enum WaitReason: Equatable, Sendable {
     case leader(GroupID)
     /// The shard has as much in flight as it may have.
     case backlog(GroupID)
+    /// The shard's log has as many costly requests as it may have.
+    case window(GroupID)
     /// A long request is on its way into the shard's log, in parts.
     case longRequest(GroupID)
     /// A worker thread has the shard's state, or the shard is building the index that the request needs.
@@ -63,15 +65,27 @@ package enum WaitReason: Equatable, Sendable {
     case turn
     /// The client is about to move to its database's event loop.
     case migration
+    /// The node is overloaded, and has as many requests for the shard in progress as it can answer in time.
+    case admission
 
     /// Whether each turn must look if it is over. Otherwise the connections know when it is, and the client costs
     /// nothing until then.
     package var isPolled: Bool {
         switch self {
-        case .leader, .backlog, .longRequest, .busy, .memory, .longReply, .replyMemory,
+        case .leader, .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory,
             .requestMemory, .pause, .turn, .migration:
             true
-        case .round, .readIndex, .replies, .output, .pendingReplies: false
+        case .round, .readIndex, .replies, .output, .pendingReplies, .admission: false
+        }
+    }
+
+    /// Whether the request waits behind those of other clients.
+    package var isCongestion: Bool {
+        switch self {
+        case .backlog, .window, .busy, .turn, .readIndex, .admission: true
+        case .leader, .longRequest, .memory, .longReply, .replyMemory, .requestMemory, .round,
+            .replies, .output, .pendingReplies, .pause, .migration:
+            false
         }
     }
 }
@@ -142,6 +156,8 @@ package struct Session: ~Copyable, Sendable {
     var isBudgeted = false
     /// All bytes that the socket has taken while it was counted.
     var deliveredByteCount = 0
+    /// The size of the last reply that had to wait for the budget.
+    var heldReplyByteCount = 0
     /// The forwarded replies that are arriving in parts, and when the last part came.
     var arrivingByteCount = 0
     var arrivingAt = Instant.zero
@@ -151,6 +167,8 @@ package struct Session: ~Copyable, Sendable {
     var pushedByteCount = 0
     /// Whether the shell reads nothing from the socket.
     package var isPaused = false
+    /// About when it last began to read again. The client may have sent or closed anything before.
+    package internal(set) var resumedAt = Instant.zero
     package var replies = ReplyQueue()
     package var waitReason: WaitReason?
     /// The last ``waitReason``, and when it came up; `nil` once all input was used.
@@ -231,6 +249,9 @@ package struct Session: ~Copyable, Sendable {
 
     /// How many of these may be messages, and other things that the client hasn't asked for.
     package var unreadPushByteCount: Int { min(pushedByteCount, unsentByteCount) }
+
+    /// Whether its next request waits behind those of other clients.
+    package var isCongested: Bool { waitReason?.isCongestion == true }
 
     /// Whether its next read waits for the ``ClientBudget``.
     package var isReplyHeld: Bool { waitReason == .replyMemory }

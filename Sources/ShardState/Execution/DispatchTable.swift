@@ -76,6 +76,8 @@ package struct DispatchTable: Sendable {
         package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
         package var isBudgeted = false
+        /// Whether a client's small request may take long, so that a shard's `WorkWindow` limits how many are in its log.
+        package var isMetered = false
         /// Whether it ``isBlocking`` and has a mandatory timeout, like `BRPOP`.
         package var alwaysBlocks = false
         /// One flag for both, so that routing tests other commands only once.
@@ -197,7 +199,7 @@ package struct DispatchTable: Sendable {
     private(set) var firstTransactionRow = 0
 
     package init(_ table: borrowing CommandTable) {
-        for command in table.rows { append(command) }
+        for command in table.rows { append(command, isOfClients: true) }
         for (index, range) in table.subcommandRows.enumerated() where !range.isEmpty {
             rows[index].subcommands = Int16(range.lowerBound)..<Int16(range.upperBound)
         }
@@ -205,7 +207,7 @@ package struct DispatchTable: Sendable {
         for row in CommandCatalog.linked.partitionRows + StoreRequests.rows
             + MessageCommands.nodeRows + KeyLoanStep.rows + CaptureRequests.rows
         {
-            append(row)
+            append(row, isOfClients: false)
         }
         partitionRows = firstPartitionRow..<rows.count
         firstTransactionRow = rows.count
@@ -227,6 +229,7 @@ package struct DispatchTable: Sendable {
         row.mayGrow = name == .growing
         row.isBudgeted = true
         row.isBrief = false
+        row.isMetered = name != .watch
         row.dryRunCount = name.isWrite ? 0 : .max
         row.mayRunScript = name.isWrite
         rows.append(row)
@@ -238,7 +241,7 @@ package struct DispatchTable: Sendable {
         heard.append(Heard())
     }
 
-    private mutating func append(_ command: Command) {
+    private mutating func append(_ command: Command, isOfClients: Bool) {
         let kind: Kind
         let (behavior, isOnce) = (command.behavior, command.traits.contains(.once))
         let isRead = command.flags.contains(.readonly)
@@ -312,7 +315,10 @@ package struct DispatchTable: Sendable {
             && command.subcommands.isEmpty && !command.flags.contains(.blocking)
             && command.shardedUse != .streamSet
             && !(behavior.reach == .anyKeys && command.categories.contains(.list))
-        if row.isSimple, kind.isWrite, bodies.growthEstimate == nil {
+        row.isMetered =
+            isOfClients && kind.concernsShard && !row.isBrief && !command.flags.contains(.fast)
+            && !row.isBlocking && message == nil && command.splitting == nil
+        if row.isSimple, kind.isWrite, bodies.growthEstimate == nil, !row.isMetered {
             row.onlyLoggedCount = Int16(peekCount)
         }
         row.isPlainRead = behavior.replica == .follower && behavior.reach == .namedKeys

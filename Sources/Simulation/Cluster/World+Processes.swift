@@ -128,6 +128,8 @@ extension World {
         if let work = workers.drawInlineWork() { settings.inlineWork = work }
         settings.scriptAllowance = workers.scriptAllowance
         settings.applyBatchCommandCount = plan.applyBatchCommandCount
+        // Rounds of one request, which the few simulated clients can fill.
+        if plan.seed >= SimulationPlan.firstMixedSeed, plan.seed % 4 == 2 { settings.roundWork = 0 }
         settings.limits.snapshotLogByteCount = plan.snapshotLogByteCount
         settings.snapshotChunkByteCount = plan.snapshotChunkByteCount
         settings.snapshotSliceByteCount = plan.snapshotSliceByteCount
@@ -225,6 +227,9 @@ extension World {
                 life.node, after: random.time(in: .milliseconds(200)...(.seconds(3))))
         case .unusable where isRemoved(life.node):
             nodes[life.node].isGone = true
+            crash(life.node)
+        case .unusable(let text) where isStoppedByOldCopy(life.node, reason: text):
+            // `giveUpCopy` is scheduled, and replaces the node.
             crash(life.node)
         case .clonedIdentity(let text), .unusable(let text):
             violate("node \(life.node + 1) stopped: \(text)")

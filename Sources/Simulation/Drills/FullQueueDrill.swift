@@ -1,7 +1,7 @@
 import Primitives
 import Workloads
 
-/// A producer fills a quota or the nodes' memory and keeps trying. The consumer and other writers must go on, across a failover.
+/// A producer fills a quota or the nodes' memory and keeps trying. The consumer and other writers must continue, across a failover.
 struct FullQueueDrill {
     private static let roundCount = 12
     /// The data stays small, because simulated shards write a snapshot every few kilobytes.

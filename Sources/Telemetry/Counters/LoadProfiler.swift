@@ -8,7 +8,7 @@ package struct LoadProfiler: Sendable {
     private static let windowMilliseconds = 5000
     private static let sessionsPerTick = 256
     private static let samplesPerWindow = 512
-    private static let leastInterval = 128
+    private static let leastInterval = 256
     private static let greatestInterval = 1 << 24
     /// Among many keys, some are sampled once or twice by chance.
     private static let leastSamplesPerKey = 3

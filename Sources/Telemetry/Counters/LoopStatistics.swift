@@ -17,6 +17,8 @@ package struct LoopStatistics: Equatable, Sendable {
     package var stalledClients = 0
     /// Clients closed because all clients' buffers together exceeded `maxmemory-clients`.
     package var evictedClients = 0
+    /// Clients that left before their reply during an overload, and whose waiting requests were dropped.
+    package var abandonedClients = 0
     /// Clients that have moved here from another event loop.
     package var clientMigrations = 0
     /// Frames of peers and proxies that another event loop received for this one.
@@ -133,6 +135,7 @@ package struct LoopStatistics: Equatable, Sendable {
         rest.unknownOutcomes -= baseline.unknownOutcomes
         rest.stalledClients -= baseline.stalledClients
         rest.evictedClients -= baseline.evictedClients
+        rest.abandonedClients -= baseline.abandonedClients
         rest.clientMigrations -= baseline.clientMigrations
         rest.relayedFrames -= baseline.relayedFrames
         rest.keyspaceHits -= baseline.keyspaceHits

@@ -166,6 +166,9 @@ package enum MetricsText {
         page.counter(
             "evicted_clients_total", statistics.evictedClients,
             "Clients disconnected because client buffers exceeded maxmemory-clients.")
+        page.counter(
+            "abandoned_clients_total", statistics.abandonedClients,
+            "Clients that left before their reply during an overload.")
         page.metric("queue_bytes", "gauge", "Queued bytes.") {
             $0.sample(UInt64(report.queues.proposalByteCount), [("queue", "proposals")])
             $0.sample(UInt64(report.queues.outputByteCount), [("queue", "replies")])

@@ -194,6 +194,7 @@ package struct LoopReport: Sendable {
         statistics.expiredFields += other.statistics.expiredFields
         statistics.evictedKeys += other.statistics.evictedKeys
         statistics.evictedClients += other.statistics.evictedClients
+        statistics.abandonedClients += other.statistics.abandonedClients
         statistics.evictedByteCount += other.statistics.evictedByteCount
         statistics.memoryWaits += other.statistics.memoryWaits
         statistics.leadershipsLost += other.statistics.leadershipsLost

@@ -208,7 +208,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
                        help="whether workers start before or after the memory is full (default: each)")
     group.add_argument("--job-size", type=positive, default=8192, metavar="BYTES", help="a job's payload (default: 8192)")
     group.add_argument("--quota", action="store_true", help="make the limit a quota of database 0")
-    group.add_argument("--kill-leader", action="store_true", help="kill database 0's leader once the memory is full")
+    group.add_argument("--kill-leader", action="store_true", help="kill database 0's leader once the memory is full, or during retries")
     group.add_argument("--idle", type=positive, default=70, metavar="SECONDS",
                        help="give up after this long without progress (default: 70, since BullMQ recovers a stalled job within 60)")
 

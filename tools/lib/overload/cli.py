@@ -6,10 +6,10 @@ import traceback
 
 import harness
 
-from overload import backlog, clients, reconnects, report
+from overload import backlog, clients, reconnects, report, retries
 from overload.report import Row, TrialModule, positive
 
-MODULES: list[TrialModule] = [backlog, clients, reconnects]
+MODULES: list[TrialModule] = [backlog, clients, retries, reconnects]
 TRIALS = {name: trial for module in MODULES for name, trial in module.TRIALS.items()}
 
 

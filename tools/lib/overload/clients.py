@@ -18,6 +18,7 @@ from overload.report import Row, entries, positive
 from overload.servers import MIB, Server
 
 RAM_PER_MAXMEMORY = 1.4
+LEAST_EXTRA_RAM = 256 * MIB
 # A trial stops at this multiple of the RAM, because a server without a budget would exhaust the machine.
 CUTOFF = 2
 SPREAD_PREFIXES = (*bystander.KEY_PREFIXES, "page:", "data:", "upload:")
@@ -31,6 +32,10 @@ DOCUMENT = b"d" * 100_000
 FREE_BYTES = 4 * MIB
 
 
+def recommended_ram(maxmemory: int) -> int:
+    return max(int(maxmemory * RAM_PER_MAXMEMORY), maxmemory + LEAST_EXTRA_RAM)
+
+
 @dataclasses.dataclass
 class Outcome:
     summary: str
@@ -39,7 +44,7 @@ class Outcome:
 
 class Trial:
     def __init__(self, server: Server, maxmemory: int, stack: contextlib.ExitStack) -> None:
-        self.server, self.maxmemory, self.ram = server, maxmemory, int(maxmemory * RAM_PER_MAXMEMORY)
+        self.server, self.maxmemory, self.ram = server, maxmemory, recommended_ram(maxmemory)
         self.control = stack.enter_context(Client(server.port))
         for number in range(PAGE_COUNT):
             self.control.ok("SET", f"page:{number}", b"p" * PAGE_BYTES)
@@ -165,7 +170,7 @@ def run(server: Server, maxmemory: int, options: argparse.Namespace) -> Outcome:
 def rows(options: argparse.Namespace, path: pathlib.Path) -> Iterator[Row]:
     maxmemory = (options.maxmemory or 256) * MIB
     prefixes = () if options.spread is None else tuple(options.spread or SPREAD_PREFIXES)
-    name = ", ".join([f"{options.slow_clients:,} slow {', '.join(options.kinds)}; limit {int(maxmemory * RAM_PER_MAXMEMORY) // MIB} MiB",
+    name = ", ".join([f"{options.slow_clients:,} slow {', '.join(options.kinds)}; limit {recommended_ram(maxmemory) // MIB} MiB",
                       *["full memory"] * options.full, *["spread keys"] * bool(prefixes)])
     on_redis = "n/a"
     if options.redis:
