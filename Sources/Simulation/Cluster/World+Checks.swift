@@ -193,6 +193,7 @@ extension World {
                 trace.record(
                     .leader, at: now, host: life.node, UInt64(report.group.rawValue),
                     report.term.rawValue)
+                noteClockLoss(beforeElectionOf: report.group)
                 leaders[report.group] = KnownLeader(term: report.term, node: life.node)
                 leaderChanges.append((report.group, now))
             }

@@ -374,7 +374,7 @@ extension World {
     }
 
     private func stepClocks() {
-        wallStepped = true
+        wallSteppedAt = now
         for node in someNodes(upTo: nodes.count) {
             let size = random.choice(of: [400, 5_000, 60_000, 3_600_000])
             let step = Int64(random.number(in: -size...size))
@@ -427,7 +427,7 @@ extension World {
 
     func rebootAll() {
         areDisksStalled = false
-        wallStepped = true
+        wallSteppedAt = now
         for node in nodes.indices {
             setSpeed(plan.diskSpeed, of: node)
             nodes[node].clock.step(milliseconds: -Int64(random.number(in: 8_000...20_000)))

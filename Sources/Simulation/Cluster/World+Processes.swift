@@ -276,7 +276,16 @@ extension World {
     /// After a reboot the shard clock rests on the others' boot clocks; if there are none, on wall
     /// clocks, which may have been stepped.
     private func noteClockLoss(_ node: Int) {
-        guard wallStepped else { return }
-        clockLosses.append(now)
+        lastPowerCuts[node] = now
+        if wallSteppedAt != nil { clockLosses.append(now) }
+    }
+
+    /// The election after a leader's power cut may read the wall clocks, so a step between the two counts as well.
+    func noteClockLoss(beforeElectionOf group: GroupID) {
+        guard let former = leaders[group], let cut = lastPowerCuts[former.node],
+            let step = wallSteppedAt, step >= cut,
+            leaderChanges.last(where: { $0.group == group })?.time ?? 0 <= cut
+        else { return }
+        clockLosses = (clockLosses + [step]).sorted()
     }
 }

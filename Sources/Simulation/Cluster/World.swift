@@ -78,7 +78,9 @@ final class World {
     var allowedLosses: [ClosedRange<UInt64>] = []
     /// When all machines of a majority booted with wall clocks that had been stepped.
     var clockLosses: [UInt64] = []
-    var wallStepped = false
+    var wallSteppedAt: UInt64?
+    /// By node.
+    var lastPowerCuts = SortedMap<Int, UInt64>()
 
     /// When the cluster was formed.
     var formedAt: UInt64?
