@@ -75,6 +75,12 @@ extension Keyspace {
         return output
     }
 
+    /// Whether the result of ``encodeForTransfer(at:)`` holds a lock.
+    package static func isLock(transferred bytes: [UInt8]) -> Bool {
+        let typeOffset = 20
+        return bytes.count > typeOffset && bytes[typeOffset] == ValueType.lock.rawValue
+    }
+
     /// Replaces the entry of `key`.
     ///
     /// - Parameters:

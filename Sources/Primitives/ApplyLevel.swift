@@ -151,6 +151,8 @@ package enum ApplyLevel {
     package static let abandonedRequests: UInt16 = 16
     /// A pending entry that was delivered by another shard's faster clock has an idle time of 0, not less.
     package static let idleFromZero: UInt16 = 16
+    /// A lock's leases stand still while it travels between shards.
+    package static let pausedLeases: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

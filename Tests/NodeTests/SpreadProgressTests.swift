@@ -5,6 +5,7 @@ import Primitives
 import Testing
 import Topology
 
+@testable import Consensus
 @testable import Node
 @testable import Replication
 @testable import ShardState
@@ -89,6 +90,36 @@ import Topology
         try expect(borrowedCount(), equals: before)
         expect(ask(rig, "XLEN", "log:{a}"), equals: ":3\r\n")
         try expect(borrowedCount(), above: before, "other requests borrow the stream")
+    }
+
+    @Test(
+        "a lock that changes shards lasts for its lease, whichever clock is ahead",
+        arguments: [0, 1])
+    func lease(nodeAhead: Int) throws {
+        let rig = try makeRig(rules: "2 0 =user:")
+        let now = rig.now
+        _ = rig.withReplica(on: nodeAhead, group: UInt32(nodeAhead + 1)) { core, index in
+            let stamp = core.replicas.shards[index].raft.clock.stamp(now: now)
+            core.replicas.shards[index].raft.clock.observe(
+                stamp: stamp + 19, of: Term(99), now: now)
+        }
+        let client = rig.connect(1, .plain)
+        /// Asks the home shard if `isBorrowed`, and else the key's owner.
+        func acquires(_ holder: String, isBorrowed: Bool) throws -> Bool {
+            let request = ["LOCK.ACQUIRE", "user:{a}", holder, "PX", "1000"]
+            let reply = rig.run(
+                isBorrowed ? [["MULTI"], ["INCR", "home"], request, ["EXEC"]] : [request],
+                on: client)
+            let last = try require(reply.split(separator: "\r\n").last)
+            try require(last.hasPrefix(":") || last == "$-1", "\(reply)")
+            return last != "$-1"
+        }
+        // The first holder asks the slower clock, and the second the faster.
+        try require(acquires("first", isBorrowed: nodeAhead == 1))
+        rig.advance(milliseconds: 990)
+        try expect(!acquires("second", isBorrowed: nodeAhead == 0))
+        rig.advance(milliseconds: 30)
+        try expect(acquires("second", isBorrowed: nodeAhead == 0))
     }
 
     @Test("a new subscriber gets a key's events in order though one of its feeds opens late")

@@ -76,7 +76,7 @@ struct KeyLoanExecution {
             // An arrival must differ from a write of this entry, such as that of a client it wakes. The key was absent and frozen before.
             let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
             database.keyspace.version = version
-            store(item, as: key, now: context.now)
+            store(item, as: key, sentAt: parcel.time, now: context.now)
             changed.append((key, .stale))
             if let origin = item.origin {
                 arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: origin))
@@ -126,7 +126,7 @@ struct KeyLoanExecution {
         database.keyspace.version = version
         for (key, item) in zip(loan.names, parcel.items) {
             let isHere = database.keyspace.storedVersion(at: locate(key, now: context.now)) != nil
-            if !item.value.isEmpty { store(item, as: key, now: context.now) }
+            if !item.value.isEmpty { store(item, as: key, sentAt: parcel.time, now: context.now) }
             machine.ledger.take(
                 key.span,
                 KeyLedger.Borrowed(
@@ -209,7 +209,7 @@ struct KeyLoanExecution {
             if machine.ledger.record(of: key.span)?.state == .stays {
                 database.keyspace.resumeExpiry(of: key.span)
             } else {
-                store(KeyParcel.Item(), as: key, now: now)
+                store(KeyParcel.Item(), as: key, sentAt: now, now: now)
             }
             machine.ledger.forget(key.span)
         }
@@ -391,17 +391,20 @@ struct KeyLoanExecution {
         database.keyspace.locate(key.span, now: now)
     }
 
-    /// Causes no keyspace event: the request that changed the key has.
-    private func store(_ item: KeyParcel.Item, as key: [UInt8], now: Int64) {
+    /// Causes no keyspace event: the request that changed the key has. `sentAt` is the sender's clock.
+    private func store(_ item: KeyParcel.Item, as key: [UInt8], sentAt: Int64, now: Int64) {
         database.keyspace.changes.areHeard = false
         guard !item.value.isEmpty else {
             var place = locate(key, now: now)
             database.keyspace.remove(&place)
             return
         }
+        // The item's shift only estimates the difference of the clocks. A lock must not end early, so it keeps the time that it had left.
+        let isPaused =
+            machine.level >= ApplyLevel.pausedLeases && Keyspace.isLock(transferred: item.value)
         do {
             try database.keyspace.receiveTransfer(
-                item.value, as: key.span, shift: item.shift, now: now)
+                item.value, as: key.span, shift: isPaused ? now - sentAt : item.shift, now: now)
         } catch {
             preconditionFailure("loan \(loan.id) has a value without a readable \(error.what)")
         }
