@@ -58,6 +58,7 @@ package struct Subscribers: ~Copyable {
     private(set) var clientCount = 0
     /// How many topics concern all shards.
     private(set) var wideTopicCount = 0
+    package var budget = TopicBudget()
     package var changes = SubscriptionChanges()
     package var trackedKeys = TrackedKeys()
     package var redirectSenders = RedirectSenders()
@@ -120,6 +121,7 @@ package struct Subscribers: ~Copyable {
         let listens = hasInterest(index)
         clientCount += (listens ? 1 : 0) - (clients[index].isCounted ? 1 : 0)
         clients[index].isCounted = listens
+        services.connections[index].topicByteCount = budget.byteCount(of: index)
         noteListeners(using: &services)
     }
 
@@ -164,6 +166,7 @@ package struct Subscribers: ~Copyable {
         _ kind: TopicKind, of index: SessionIndex, _ services: borrowing LoopServices
     ) {
         for item in clients[index].names[Int(kind.rawValue)].items {
+            budget.countSubscription(-1, to: item.name, of: index)
             count(-1, kind, item.name, services)
             leave(kind, item.name, index, services)
         }
@@ -182,6 +185,24 @@ package struct Subscribers: ~Copyable {
     }
 
     // MARK: Subscribing
+
+    /// Whether the ``TopicBudget`` allows a client to add these topics.
+    package func hasRoom(
+        for kind: TopicKind, _ names: [[UInt8]], of index: SessionIndex,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        guard services.connections[index].client?.isEvictionExempt == false else { return true }
+        var cost = TopicBudget.Cost()
+        for name in names {
+            if listens(index), clients[index].names[Int(kind.rawValue)].index(of: name.span) != nil
+            {
+                continue
+            }
+            cost.addSubscription(to: name)
+            if topics[kind].index(of: name.span) == nil { cost.addTopic(kind, name) }
+        }
+        return budget.admits(cost, of: index, shardCount: services.cluster.directory.shards.count)
+    }
 
     /// Begins a `SUBSCRIBE` or one of its like. It is confirmed once the leaders concerned have answered.
     ///
@@ -210,6 +231,7 @@ package struct Subscribers: ~Copyable {
                 : clients[index].names[table].remove(name.span) != nil
             confirm(name, of: change, into: &writer)
             guard isChanged else { continue }
+            budget.countSubscription(isAdding ? 1 : -1, to: name, of: index)
             for group in groups(of: kind, name, services) {
                 feeds.need(group, now: now)
                 // Sharded channels work without the hub.
@@ -370,6 +392,7 @@ package struct Subscribers: ~Copyable {
     private mutating func countTopic(
         _ difference: Int, _ kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices
     ) {
+        budget.countTopic(difference, kind, name)
         guard !Self.isWide(kind, name) else { return wideTopicCount += difference }
         for group in groups(of: kind, name, services) where feeds.has(group) {
             feeds[group].topicCount += difference
@@ -446,6 +469,7 @@ package struct Subscribers: ~Copyable {
             trackedCount += 1
         }
         if clientCount != listenerCount { return "clientCount is the number of listeners" }
+        if clientCount == 0, !budget.isEmpty { return "only listeners use the topic budget" }
         if trackedKeys.clients.count != trackedCount { return "only tracked clients are listed" }
         if clientCount > 0, !services.connections.hasListeners {
             return "requests are screened while a client listens"

@@ -286,6 +286,40 @@ def test_no_evict_spares_a_client(server):
     assert is_complete
 
 
+def add_topic(client, command, name):
+    """Returns the error, if there is one."""
+    reply = client.ask("CLIENT", "TRACKING", "on", "BCAST", "PREFIX", name) if command == "tracking" else client.ask(command, name)
+    return reply if isinstance(reply, str) and reply.startswith("-") else None
+
+
+@pytest.mark.parametrize(("entry", "command"), [("leader", "tracking"), ("follower", "psubscribe"), ("proxy", "subscribe")])
+def test_topics_beyond_the_budget_are_refused(server, command):
+    client, greedy, modest = server.connect(), server.connect(), server.connect()
+    set_budget(client, SMALL_BUDGET)
+    greedy.ok("CLIENT", "SETNAME", "greedy")
+    watch = Watch(server, SMALL_BUDGET)
+    names = [f"{number:04}".ljust(15_000, "x") for number in range(1000)]
+    count, error = next(((count, error) for count, name in enumerate(names) if (error := add_topic(greedy, command, name))), (0, ""))
+    assert error.startswith("-OOM") and "maxmemory-clients" in error and count > 20
+    watch.step()
+    assert int(re.search(r"name=greedy .*tot-mem=(\d+)", client.ask("CLIENT", "LIST"))[1]) >= count * 15_000
+    # The refused client keeps its topics, and a client with few is not refused.
+    assert add_topic(greedy, command, names[0]) is None or command == "tracking"
+    for number in range(4):
+        assert add_topic(modest, command, f"news:{number}") is None
+    assert add_topic(modest, command, names[count]).startswith("-OOM")
+    greedy.socket.close()
+    wait_until(lambda: add_topic(modest, command, names[count]) is None, 10, "a closed client's topics are released")
+
+
+def test_stalled_watchers(server):
+    set_budget(server.connect(), SMALL_BUDGET)
+    watch, crowd = Watch(server, SMALL_BUDGET), [server.connect() for _ in range(24)]
+    for watcher in crowd:
+        watcher.ok("WATCH", *(f"{number:04}".ljust(1000, "x") for number in range(1000)))
+    watch.wait_for_evictions(crowd, 1)
+
+
 def test_zero_disables_the_budget(server):
     client = server.connect()
     set_budget(client, 0)

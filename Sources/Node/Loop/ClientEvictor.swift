@@ -1,6 +1,7 @@
 import Commands
 import NodeProtocol
 import Primitives
+import PubSub
 import Sessions
 import ShardState
 
@@ -13,8 +14,11 @@ struct ClientEvictor {
 
     private var logged = (since: Instant.zero, count: 0)
 
-    /// Sets this event loop's share of `maxmemory-clients`. `memoryLimit` is `maxmemory`.
-    static func adopt(_ text: String, memoryLimit: Int, _ services: inout LoopServices) {
+    /// Sets this event loop's share of `maxmemory-clients`, for buffers and for topics. `memoryLimit` is `maxmemory`.
+    static func adopt(
+        _ text: String, memoryLimit: Int, _ topics: inout TopicBudget,
+        _ services: inout LoopServices
+    ) {
         let loopCount = services.settings.loopCount
         let percent = text.hasSuffix("%") ? Int(text.dropLast()) : nil
         guard
@@ -23,11 +27,14 @@ struct ClientEvictor {
         else {
             let memory = memoryLimit > 0 ? memoryLimit : services.settings.processByteLimit ?? 0
             let share = max(memory / 10, leastAutomaticByteCount) / loopCount
+            // A server for pub/sub alone may have millions of channels, all on one event loop, and a low `maxmemory`.
+            topics.limit = max(
+                (services.settings.processByteLimit ?? 0) / 16, leastAutomaticShare)
             return services.connections.budget.setLimit(
                 max(share, leastAutomaticShare), sparesLargest: true)
         }
-        services.connections.budget.setLimit(
-            byteCount > 0 ? byteCount / loopCount : .max, sparesLargest: false)
+        topics.limit = byteCount > 0 ? byteCount / loopCount : .max
+        services.connections.budget.setLimit(topics.limit, sparesLargest: false)
     }
 
     /// Called with each tick, and with each turn while ``Connections/probesReplies`` or the budget is exceeded.

@@ -112,7 +112,8 @@ struct EffectiveParameters {
         }
         replicas.adopt(memoryLimit: number("maxmemory"), rules)
         ClientEvictor.adopt(
-            value(ofParameter: "maxmemory-clients"), memoryLimit: number("maxmemory"), &services)
+            value(ofParameter: "maxmemory-clients"), memoryLimit: number("maxmemory"),
+            &subscribers.budget, &services)
         replicas.watchMemory(now: now, using: &services)
         services.executor.adopt(own)
         return own

@@ -219,6 +219,11 @@ extension LoopCore {
                 return disposition
             }
         }
+        if subscription.isAdding,
+            !subscribers.hasRoom(for: subscription.kind, names, of: index, services)
+        {
+            return services.refuse(requester, TopicBudget.exceeded)
+        }
         subscribers.change(
             subscription.kind, names, isAdding: subscription.isAdding,
             for: services.connections.reserveReply(for: requester), now: now.boot, using: &services)
@@ -269,6 +274,9 @@ extension LoopCore {
             services.cluster.directory.isFormed
         else {
             return waitForLevel(ApplyLevel.messages, of: row, for: requester, now: now)
+        }
+        guard subscribers.hasRoom(for: .prefix, options.prefixes, of: index, services) else {
+            return services.refuse(requester, TopicBudget.exceeded)
         }
         if options.redirect != nil { return run(.redirect(options), for: index, now: now) }
         startTracking(

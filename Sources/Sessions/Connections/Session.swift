@@ -161,6 +161,8 @@ package struct Session: ~Copyable, Sendable {
     /// The forwarded replies that are arriving in parts, and when the last part came.
     var arrivingByteCount = 0
     var arrivingAt = Instant.zero
+    /// The memory of its list of subscriptions and tracking prefixes.
+    package var topicByteCount = 0
     /// Whether the client has sent a huge pipeline without reading. Its replies may pile up further, or both ends would wait forever.
     var readsLate = false
     /// What ``unreadPushByteCount`` was after the last push.
@@ -258,9 +260,9 @@ package struct Session: ~Copyable, Sendable {
     /// Whether that was the last reason for which its present input has waited.
     package var wasReplyHeld: Bool { lastWaitReason == .replyMemory }
 
-    /// The bytes in its input, output and transaction buffers: `tot-mem` of `CLIENT LIST`.
+    /// The bytes in its input, output and transaction buffers, and of its topics: `tot-mem` of `CLIENT LIST`.
     package var bufferByteCount: Int {
-        input.count + output.count + replies.heldByteCount + transaction.byteCount
+        input.count + output.count + replies.heldByteCount + transaction.byteCount + topicByteCount
     }
 
     /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
