@@ -172,7 +172,8 @@ package enum ParameterTable {
             "maxmemory-clients", .memoryOrPercent, "auto", .works,
             note:
                 "Budget for the buffers of all clients of a node or proxy; 0: none. `auto` is 10% of `maxmemory`, at "
-                + "least 64 MiB, beside the largest request and reply."),
+                + "least 64 MiB and 32 MiB per event loop, beside the largest request and reply. Subscriptions have "
+                + "a second budget."),
         Parameter("lfu-log-factor", .integer(count), "10", .ignored(.tuning)),
         Parameter("lfu-decay-time", .integer(count), "1", .ignored(.tuning)),
         Parameter("lazyfree-lazy-eviction", .yesNo, "no", .ignored(.tuning)),

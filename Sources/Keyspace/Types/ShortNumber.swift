@@ -109,7 +109,7 @@ struct ShortNumbers {
     private var bytes = InlineArray<60, UInt8>(repeating: 0)
     private var count = 0
 
-    /// The bytes of up to six numbers.
+    /// At most 60 bytes; a number takes up to 10.
     var span: Span<UInt8> {
         @_lifetime(borrow self)
         get { bytes.span.extracting(0..<count) }
