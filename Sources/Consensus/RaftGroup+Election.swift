@@ -146,12 +146,15 @@ extension RaftGroup {
     private func answer(
         _ request: RaftMessage.VoteRequest, isGranted: Bool, now: Moment
     ) -> RaftMessage.VoteResponse {
-        // This replica's estimate has drifted during its sleep, and the candidate has seen later stamps.
-        let hasMissedWaking = hasSleptSinceStamp && request.lastIndex > log.lastIndex
+        let lacksEntries = (request.lastTerm, request.lastIndex) > (log.lastTerm, log.lastIndex)
         let report =
-            if request.lastTerm > log.lastTerm {
+            if lacksEntries, settings.leaseMilliseconds == 0 {
+                // Machines may be paused, so the leader's clock may have stood still before it stamped those entries.
+                clock.reportSilence(now: now)
+            } else if request.lastTerm > log.lastTerm {
                 clock.report(toLogOf: request.lastTerm, now: now)
-            } else if hasMissedWaking {
+            } else if lacksEntries, hasSleptSinceStamp {
+                // This replica's estimate has drifted during its sleep, and the candidate has seen later stamps.
                 clock.reportLowerBound(now: now)
             } else {
                 clock.report(now: now)

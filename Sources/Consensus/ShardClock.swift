@@ -111,7 +111,12 @@ package struct ShardClock: Sendable {
     /// Unless this replica has heard that term's leader, its clock may be ahead of the one that deadlines rest on: that leader
     /// may have begun with stamps that came late. So it says only how much time has passed at most.
     package func report(toLogOf term: Term, now: Moment) -> ClockReport {
-        guard observedTerm < term, let observation else { return report(now: now) }
+        observedTerm < term ? reportSilence(now: now) : report(now: now)
+    }
+
+    /// A report of only how much time has passed at most, which leaves the clock's reading to the candidate.
+    func reportSilence(now: Moment) -> ClockReport {
+        guard let observation else { return report(now: now) }
         let silence = now.boot.milliseconds(since: observation.instant)
         return .rebooted(lastStamp: 0, wallDifference: Int64(silence))
     }

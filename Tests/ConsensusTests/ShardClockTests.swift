@@ -138,6 +138,25 @@ struct ShardClockTests {
         expect(clock.stamp(now: now), equals: 7000)
     }
 
+    @Test(
+        "with quorum reads, does not jump ahead for a voter that lacks what a paused leader stamped",
+        arguments: [true, false])
+    func pausedLeader(readsByQuorum: Bool) throws {
+        var settings = RaftSettings()
+        if readsByQuorum { settings.leaseMilliseconds = 0 }
+        var cluster = ScriptCluster(count: 3, settings: settings)
+        cluster.campaign(1)
+        cluster.settle()
+        // The leader's machine is paused.
+        for number in [2, 3] { cluster.tick(number, 100) }
+        _ = cluster.propose(1, "a")
+        cluster.settle(cut: [3])
+        cluster.run(1_500, cut: [1])
+        try require(cluster.group(2).role == .leader)
+        let stamps = [1, 2].map { cluster.group($0).stamp(now: cluster.replicas[$0 - 1].now) }
+        expect(stamps[1] - stamps[0] < 50, equals: readsByQuorum)
+    }
+
     @Test("ignores a stamp that comes late")
     func ignoresLate() {
         var clock = Self.fresh()
