@@ -388,9 +388,7 @@ package struct Shard: ~Copyable {
     /// Has a partly received snapshot freed, in slices.
     func abandon(_ reader: SnapshotFileReader) {
         if let machine {
-            let before = machine.garbageByteCount
-            reader.abandon(to: machine)
-            local.memory.replacedByteCount += machine.garbageByteCount - before
+            machine.excuseGarbage { reader.abandon(to: machine) }
         } else {
             loan?.abandonedReaders.append(reader)
         }

@@ -28,6 +28,26 @@ extension StateMachine {
         heldDatabases.reduce(keyspace.garbageByteCount) { $0 + $1.keyspace.garbageByteCount }
     }
 
+    /// The part of it that counts toward `maxmemory`.
+    package var countedGarbageByteCount: Int { max(0, garbageByteCount - excusedGarbageByteCount) }
+
+    /// Keeps the garbage that `body` makes from counting, because it only drops copies: the data has not grown, and writes would be refused.
+    package func excuseGarbage(of body: () -> Void) {
+        forgetFreedGarbage()
+        let before = garbageByteCount
+        body()
+        excusedGarbageByteCount += max(0, garbageByteCount - before)
+    }
+
+    /// The same after a snapshot has replaced the state.
+    package func excuseAllGarbage() { excusedGarbageByteCount = garbageByteCount }
+
+    /// Keeps excused garbage that has been freed from excusing later garbage.
+    package func forgetFreedGarbage() {
+        guard excusedGarbageByteCount > 0 else { return }
+        excusedGarbageByteCount = min(excusedGarbageByteCount, garbageByteCount)
+    }
+
     /// Whether a database may have a backlog. It is exact after ``longestQueue()``.
     package var hasBacklog: Bool {
         keyspace.hasBacklog || heldDatabases.contains { $0.keyspace.hasBacklog }

@@ -124,6 +124,8 @@ package final class StateMachine {
     package var subscriberCounts = SubscriberCounts()
     /// The same on all replicas while an entry is applied.
     package var budget = EntryBudget()
+    /// See ``excuseGarbage(of:)``; no part of the state.
+    var excusedGarbageByteCount = 0
     /// Memory for what that request will store; no part of the state.
     var spare = SpareBlock()
     /// `nil` on a worker thread.

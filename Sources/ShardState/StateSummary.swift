@@ -11,6 +11,7 @@ package struct StateSummary {
     package let memoryByteCount: Int
     package let garbageCount: Int
     package let garbageByteCount: Int
+    package let countedGarbageByteCount: Int
     package let queuedEventByteCount: Int
     package let requestCount: Int
     package let changeCount: Int
@@ -26,6 +27,7 @@ package struct StateSummary {
         (keyCount, keyspaceByteCount) = (machine.keyCount, machine.keyspaceByteCount)
         memoryByteCount = machine.memoryByteCount
         (garbageCount, garbageByteCount) = (machine.garbageCount, machine.garbageByteCount)
+        countedGarbageByteCount = machine.countedGarbageByteCount
         (requestCount, changeCount) = (machine.readCount &+ machine.writeCount, machine.changeCount)
         queuedEventByteCount = machine.captureOutbox.byteCount
         hasShardedStreams = machine.hasShardedStreams

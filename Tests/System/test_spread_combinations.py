@@ -1,5 +1,6 @@
 """Spread keys combined with locks, eviction, capture, random numbers, notifications and SORT."""
 import collections
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -122,6 +123,18 @@ def test_borrowed_values_evict_nothing(nodes, client, limit, command):
             pipeline.execute()
         nodes.wait_reported()
         assert client.dbsize() == count
+
+
+def test_the_dropped_copies_of_a_large_key_refuse_no_write(nodes, client):
+    queue, taken = key_of("cache:", 1), key_of("cache:", 2)
+    for _ in range(50):
+        client.rpush(queue, *["x" * 2000] * 100)
+    with configured(nodes, {"maxmemory": "12mb"}), concurrent.futures.ThreadPoolExecutor() as pool:
+        moves = pool.submit(lambda: [client.lmove(queue, taken) for _ in range(20)])
+        other = client_of(nodes)
+        while not moves.done():
+            other.set("session", 1)
+        moves.result()
 
 
 def test_captured_evictions_are_those_that_happen(nodes, client):

@@ -114,9 +114,8 @@ extension Replicas {
     private mutating func count(_ index: ShardIndex, now: Moment) -> Int {
         let local = shards[index].local
         guard let machine = shards[index].machine else { return countLent(index) }
-        var garbage = machine.garbageByteCount
-        local.memory.replacedByteCount = min(local.memory.replacedByteCount, garbage)
-        garbage -= local.memory.replacedByteCount
+        machine.forgetFreedGarbage()
+        let garbage = machine.countedGarbageByteCount
         // On its way to become data.
         let coming = shards[index].comingByteCount + machine.requestInParts.dataByteCount
         let held = machine.memoryByteCount + coming
@@ -175,7 +174,7 @@ extension Replicas {
     /// The same by the sizes at the hand-over to a worker.
     private mutating func countLent(_ index: ShardIndex) -> Int {
         let (state, coming) = (shards[index].summary, shards[index].comingByteCount)
-        let garbage = max(0, state.garbageByteCount - shards[index].local.memory.replacedByteCount)
+        let garbage = state.countedGarbageByteCount
         memory.own.used += state.memoryByteCount + garbage + coming
         memory.own.garbage += garbage
         for database in shards[index].local.memory.databases.values {

@@ -219,7 +219,7 @@ extension Replicas {
             machine.awaitSnapshot()
             snapshots.loader.add(received.snapshot, of: group)
         }
-        local.memory.replacedByteCount = machine.garbageByteCount
+        machine.excuseAllGarbage()
         machine.setSnapshotTime(metadata.stamp)
         shards[index].noteApplied(through: metadata)
         indexSlots(by: services.cluster)

@@ -19,9 +19,6 @@ package struct ShardMemory {
     /// The databases that have keys and a policy that evicts, or a quota.
     package var databases = SortedMap<DatabaseID, DatabaseMemory>()
     package var reservations = ShardReservations()
-    /// What is still to be freed of a state that a snapshot has replaced. It doesn't count toward `maxmemory`: the data has not
-    /// grown, and the leader would refuse writes.
-    package var replacedByteCount = 0
     package var missing = MissingData()
     /// The longest queue at the last count, and whether any database had a backlog.
     package var longestQueue: (database: DatabaseID, queue: LongQueue)?

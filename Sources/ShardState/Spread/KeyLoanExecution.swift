@@ -76,7 +76,8 @@ struct KeyLoanExecution {
             // An arrival must differ from a write of this entry, such as that of a client it wakes. The key was absent and frozen before.
             let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
             database.keyspace.version = version
-            store(item, as: key, sentAt: parcel.time, now: context.now)
+            let now = context.now
+            machine.excuseGarbage { store(item, as: key, sentAt: parcel.time, now: now) }
             changed.append((key, .stale))
             if let origin = item.origin {
                 arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: origin))
@@ -209,7 +210,7 @@ struct KeyLoanExecution {
             if machine.ledger.record(of: key.span)?.state == .stays {
                 database.keyspace.resumeExpiry(of: key.span)
             } else {
-                store(KeyParcel.Item(), as: key, sentAt: now, now: now)
+                machine.excuseGarbage { store(KeyParcel.Item(), as: key, sentAt: now, now: now) }
             }
             machine.ledger.forget(key.span)
         }
