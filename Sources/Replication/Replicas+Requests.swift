@@ -254,7 +254,7 @@ extension Replicas {
                     return refuseForQuota(request, row, requester, using: &services)
                 }
                 services.statistics.memoryRefusals += 1
-                return services.refuse(requester, error)
+                return services.refuse(requester, memoryRefusal(error))
             }
         }
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }

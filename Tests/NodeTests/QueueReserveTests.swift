@@ -80,7 +80,8 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(peers.takeDueReport(isInUse: true, now: at(100)) == (true, true))
         expect(peers.takeDueReport(isInUse: true, now: at(149)) == (false, false))
         expect(peers.takeDueReport(isInUse: true, now: at(150)) == (true, false))
-        expect(peers.takeDueReport(isInUse: false, now: at(151)) == (true, true))
+        expect(peers.takeDueReport(isInUse: true, now: at(1100)) == (true, true))
+        expect(peers.takeDueReport(isInUse: false, now: at(1101)) == (true, true))
         expect(peers.takeDueReport(isInUse: false, now: at(9000)) == (false, false))
     }
 

@@ -264,14 +264,18 @@ def test_a_transaction_is_judged_at_exec(client):
         return client.ask("EXEC")
 
     reply = transaction(("HSET", "rq:job:1", "data", JOB), push())
-    assert str(reply).startswith("-EXECABORT") and "OOM" in reply, reply
+    assert str(reply).startswith("-OOM"), reply
     assert (client.ask("EXISTS", "rq:job:1"), client.ask("LLEN", "jobs")) == (0, count)
     # Rolling back only the script would leave the marker without its job.
     reply = transaction(("SET", "enqueued", 1), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
-    assert str(reply).startswith("-EXECABORT") and client.ask("EXISTS", "enqueued") == 0, reply
+    assert str(reply).startswith("-OOM") and client.ask("EXISTS", "enqueued") == 0, reply
     assert transaction(session(), ("INCR", "visits")) == ["OK", 1]
+    # As taskiq's worker does after each batch.
+    locked = ("SET", "lock", "token", "NX"), ("EVAL", "redis.call('INCR', 'runs') return redis.call('DEL', KEYS[1])", 1, "lock")
+    assert transaction(*locked) == ["OK", 1]
     fill(client, session, LIMIT + RESERVE // 2)
     exceed(client, bookkeeping)
+    assert str(transaction(*locked)).startswith("-OOM")
     assert transaction(("ZADD", "unacked_index", 1, "tag"), bookkeeping()) == [1, 1]
 
 

@@ -408,7 +408,7 @@ extension LoopCore {
             let error = services.executor.memoryError(row, request)
         {
             services.statistics.memoryRefusals += 1
-            return services.refuse(requester, error)
+            return services.refuse(requester, replicas.memoryRefusal(error))
         }
         guard forwarding.beginRequest(of: requester, to: group, at: target, using: services) else {
             return .wait(.replies)

@@ -218,7 +218,7 @@ struct KeyGate {
                     request, row, on: machine, now: replicas.shards[shard].appliedStamp,
                     services.executor)
             {
-                return .refuse(error)
+                return .refuse(replicas.memoryRefusal(error, cause: cause))
             }
             terms.isMemoryFull = true
         }

@@ -19,7 +19,7 @@ extension Replicas {
         guard shards[index].view.level >= ApplyLevel.queueReserve,
             mayHaveReserve || shards[index].local.memory.hasQuota,
             services.settings.fault != .reserveStaysClosed,
-            let claim = services.executor.reserveClaim(
+            let (claim, talliesScripts) = services.executor.reserveClaim(
                 of: row, request, on: shards[index].ownedMachine, in: database,
                 now: shards[index].appliedStamp)
         else { return nil }
@@ -41,7 +41,7 @@ extension Replicas {
             }
             return (room, .reserve)
         }
-        if let room = room(for: claim) { return (room, .reserve) }
+        if let room = room(for: claim) { return (room, talliesScripts ? .reserve : .available) }
         // A script may still prove to be a worker's.
         guard claim == .other, services.executor.memoryError(row, request) == nil,
             services.executor.table.rows[row].mayRunScript
@@ -82,6 +82,14 @@ extension Replicas {
     /// Whether a write above the limit may still be admitted, as far as this event loop knows.
     package var mayHaveReserve: Bool { memory.queueReserve.isOpen || memory.peerReserves.isAnyOpen }
 
+    /// The reply to a write that is refused for memory. While a reserve is open, commands are not refused as they are queued,
+    /// so `EXEC` gets their `-OOM`, by which libraries recognize the cause.
+    package func memoryRefusal(_ error: CommandError, cause: CommandError = .outOfMemory)
+        -> CommandError
+    {
+        mayHaveReserve ? cause : error
+    }
+
     /// Opens or closes the node's reserve and reports it, after memory has been counted.
     mutating func watchReserve(now: Moment, using services: inout LoopServices) {
         let used = memory.node.used
@@ -100,7 +108,7 @@ extension Replicas {
         let report = memory.peerReserves.takeDueReport(isInUse: isInUse, now: now.boot)
         guard report.isDue else { return }
         let room = isInUse ? memory.reserveRoom : QueueReserve.Room()
-        for index in roster.due(orAll: report.isChange)
+        for index in roster.due(orAll: report.includesSleepers)
         where shards[index].kind == .shard && shards[index].level >= ApplyLevel.queueReserve {
             for member in shards[index].raft.configuration.members
             where member.node != services.settings.nodeID {

@@ -11,12 +11,13 @@ package struct PeerReserves: Sendable {
     }
 
     private static var intervalMilliseconds: Int { 50 }
-    /// A node whose shards sleep reports about once a second.
+    private static var sleepersIntervalMilliseconds: Int { 1000 }
     private static var lifeMilliseconds: Int { 3000 }
 
     private var reports = SortedMap<NodeID, Report>()
     /// `nil` once the peers know that the reserve is not in use.
     private var toldAt: Instant?
+    private var toldSleepersAt = Instant.zero
 
     package init() {}
 
@@ -46,14 +47,19 @@ package struct PeerReserves: Sendable {
         for node in nodes { reports[node]?.spentByteCount += byteCount }
     }
 
-    /// Decides whether to report now. The first and the last report of a period of use must reach sleeping shards too.
+    /// Decides whether to report now. Sleeping shards get the first and the last report of a period of use, and enough
+    /// between them that one is still valid when they wake.
     package mutating func takeDueReport(isInUse: Bool, now: Instant) -> (
-        isDue: Bool, isChange: Bool
+        isDue: Bool, includesSleepers: Bool
     ) {
         let isChange = isInUse == (toldAt == nil)
         let waited = now.milliseconds(since: toldAt ?? now)
         guard isChange || waited >= Self.intervalMilliseconds else { return (false, false) }
         toldAt = isInUse ? now : nil
-        return (true, isChange)
+        guard
+            isChange || now.milliseconds(since: toldSleepersAt) >= Self.sleepersIntervalMilliseconds
+        else { return (true, false) }
+        toldSleepersAt = now
+        return (true, true)
     }
 }

@@ -16,13 +16,16 @@ package enum ReserveClaim: Comparable, Sendable {
 extension CommandExecutor {
     /// Classifies a write or a transaction by the applied state. A script's claim holds unless its ``QueueTally`` contradicts it.
     ///
-    /// - Returns: `nil` for a transaction that would be left half done if one of its scripts were rolled back.
+    /// Rolling back a script would leave a transaction that also has a plain write half done. Such scripts are not tallied, so
+    /// they get only the first half of the reserve.
+    ///
+    /// - Returns: `nil` if such a transaction may add to a long queue.
     @inline(never)
     package func reserveClaim(
         of row: Int, _ request: borrowing Request, on machine: StateMachine,
         in database: DatabaseID, now: Int64
-    ) -> ReserveClaim? {
-        var (hasScript, hasPlainWrite) = (false, false)
+    ) -> (claim: ReserveClaim, talliesScripts: Bool)? {
+        var (hasScript, hasPlainWrite, scriptNamesQueue) = (false, false, false)
         var (least, requeuing) = (ReserveClaim.worker, ReserveClaim.producer)
         func add(_ row: Int, _ command: borrowing Request) {
             let keys = table.rows[row].keys
@@ -42,6 +45,7 @@ extension CommandExecutor {
             let usual: ReserveClaim = isBookkeeping ? .worker : .other
             if table.rows[row].mayRunScript {
                 (least, hasScript) = (min(least, usual), true)
+                if addsToQueue { scriptNamesQueue = true }
             } else if table.rows[row].needsMemory {
                 hasPlainWrite = true
                 if !servesWorkers(row) { least = min(least, addsToQueue ? .producer : usual) }
@@ -51,7 +55,7 @@ extension CommandExecutor {
         }
         guard table.isTransaction(row) else {
             add(row, request)
-            return least
+            return (least, true)
         }
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
@@ -64,8 +68,11 @@ extension CommandExecutor {
             else { continue }
             add(row, Request(bytes: bytes, frame: frame))
         }
+        if hasScript, hasPlainWrite {
+            return least == .producer || scriptNamesQueue ? nil : (.other, false)
+        }
         // A transaction that also removes an element puts a job back, or caps its list.
-        return hasScript && hasPlainWrite ? nil : max(least, requeuing)
+        return (max(least, requeuing), true)
     }
 
     /// Whether a write takes due jobs from a schedule, which its client will then push to their queues.
