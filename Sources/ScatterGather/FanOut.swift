@@ -99,6 +99,7 @@ package struct FanOut {
             let index = services.connections.session(client)
         {
             services.connections[index].transaction.watch(keys, at: location, replies.string.span)
+            services.connections.recount(index)
         }
         answer(using: &services) { merger.write(replies, into: &$0) }
     }

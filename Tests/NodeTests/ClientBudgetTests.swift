@@ -103,6 +103,19 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(closed(budget, after: 900), equals: [])
     }
 
+    @Test("doesn't regain its patience with a subscriber that takes a little of its messages")
+    func trickle() {
+        var subscriber = unread(100_000)
+        var budget = makeBudget([subscriber])
+        (subscriber.replyByteCount, subscriber.pushByteCount) = (200_000, 200_000)
+        budget.record(subscriber, of: SessionIndex(0))
+        subscriber.deliveredByteCount = 1
+        budget.record(subscriber, of: SessionIndex(0))
+        budget.review(now: at(100))
+        expect(closed(budget, after: 349), equals: [])
+        expect(closed(budget, after: 350), equals: [0])
+    }
+
     @Test("has its usual patience with readers, and closes no writer that it holds")
     func patience() {
         expect(closed(makeBudget([unread(900_000)]), after: 1999), equals: [])

@@ -48,7 +48,7 @@ package struct ClientBudget: Sendable {
         /// The first review after it last made progress, or had none to make; `nil` until that review.
         var receivedAt: Instant?
         var deliveredAt: Instant?
-        /// Whether messages have piled up since it last read.
+        /// Whether messages have piled up since it last had nothing to read.
         var isFallingBehind = false
     }
 
@@ -106,7 +106,9 @@ package struct ClientBudget: Sendable {
         if !former.isOutputUnread || use.deliveredByteCount != former.deliveredByteCount
             || isSendingPipeline
         {
-            (account.deliveredAt, account.isFallingBehind) = (nil, false)
+            account.deliveredAt = nil
+            // The kernel takes a little more even from a client that reads nothing.
+            if !former.isOutputUnread || use.pushByteCount == 0 { account.isFallingBehind = false }
         } else if use.pushByteCount > former.pushByteCount {
             account.isFallingBehind = true
         }
