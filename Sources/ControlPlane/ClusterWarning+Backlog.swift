@@ -5,13 +5,15 @@ import Telemetry
 extension ClusterWarning {
     static func memoryFull(on node: String, _ use: MemoryUse, backlog: Backlog) -> Self {
         let (excess, reserve) = (use.usedByteCount - use.limitByteCount, backlog.reserveByteCount)
+        // Writes are refused just below each limit, where the next one doesn't fit.
+        let margin = reserve / 16
         let effect =
-            if excess >= reserve || reserve == 0 {
+            if excess + margin >= reserve || reserve == 0 {
                 "All writes that need more memory are refused"
-            } else if excess >= reserve / 2 {
+            } else if excess + margin >= reserve / 2 {
                 "Its producers and other writes are refused, while workers use the rest of the reserve"
             } else {
-                producersAreRefused
+                "Its producers are refused, while workers and other writes use the reserve"
             }
         return Self(
             .memoryFull, "node \(node) is out of memory: \(lengthText(backlog)). \(effect)",
@@ -30,7 +32,8 @@ extension ClusterWarning {
         if backlog.quota?.isFull == true {
             return Self(
                 .quotaFull,
-                "the memory quota of \(databaseText(backlog)) is full: \(lengthText(backlog)). \(producersAreRefused)",
+                "the memory quota of \(databaseText(backlog)) is full: \(lengthText(backlog)). "
+                    + "Its producers are refused, and so are other writes once the quota's reserve is used up",
                 namesQueue: true)
         }
         return backlog.secondsUntilFull.map { seconds in
@@ -41,9 +44,6 @@ extension ClusterWarning {
                 namesQueue: true)
         }
     }
-
-    private static let producersAreRefused =
-        "Its producers are refused, while workers and other writes use the reserve"
 
     private static func databaseText(_ backlog: Backlog) -> String {
         backlog.database.number.map { "database \($0)" } ?? "the sharded keyspace"

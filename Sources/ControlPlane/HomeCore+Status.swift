@@ -85,6 +85,13 @@ extension HomeCore {
         let isFull = memory.contains { $0.code == .memoryFull && $0.namesQueue }
         all += backlogWarnings(now: now.boot).filter { !isFull || $0.code != .queueGrowing }
         all += memory
+        for node in directory.nodes.keys
+        where activity(of: node, now: now.boot)?.refusesClients == true {
+            all.append(
+                ClusterWarning(
+                    .tooManyClients,
+                    "node \(shownName(node)) has reached maxclients, and refuses new clients"))
+        }
         all += splitWarnings(now: now.boot).map { ClusterWarning(.splitStalled, $0) }
         return all + credentialWarnings(now: now)
     }

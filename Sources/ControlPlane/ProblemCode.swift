@@ -50,6 +50,7 @@ package enum ProblemCode: String, Sendable {
     case memoryFull = "memory-full"
     case quotaFull = "quota-full"
     case queueGrowing = "queue-growing"
+    case tooManyClients = "too-many-clients"
     case recoveryWindowShrunk = "recovery-window-shrunk"
 
     // Security

@@ -165,8 +165,10 @@ extension Replicas {
         guard let (database, queue) = longestQueue else { return nil }
         // A database that evicts is normally at its quota.
         let quota = memory.rules[database].policy == .none ? backlogQuota : nil
+        // Only the shard with the stream's own key knows its name.
+        let key = PartitionKey.isOne(queue.key.span) ? Backlog.partitionName : queue.key
         return Backlog(
-            database: database, key: queue.key, length: queue.count,
+            database: database, key: key, length: queue.count,
             reserveByteCount: queueReserveByteCount,
             quota: quota.map { Backlog.Quota(usedByteCount: $0.used, limitByteCount: $0.limit) })
     }

@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import dataclasses
+import json
 import pathlib
 import re
 import select
@@ -368,6 +369,15 @@ def test_an_operator_gets_in_at_maxclients(connect_to_full, remedy):
     assert operator.ask("CLIENT", "LIST").count("user=leak") == 4
     assert operator.ask(*remedy) in (4, "OK")
     wait_until(lambda: is_served(connect_to_full()), 5, "clients are served again")
+
+
+def test_the_status_reports_refused_clients(single, connect_to_full):
+    def is_reported():
+        assert not is_served(connect_to_full())
+        problems = json.loads(harness.admin(single[0].nodes[0], "/topology")[1])["problems"]
+        return "too-many-clients" in str(problems)
+
+    wait_until(is_reported, 5, "the status has the problem")
 
 
 def test_a_spare_connection_runs_nothing_else(single, connect_to_full):

@@ -328,7 +328,7 @@ extension StatusReport {
     private func problem(for warning: ClusterWarning) -> Problem {
         let critical: [ProblemCode] = [
             .memoryFull, .quotaFull, .certificateExpired, .logConflict, .clientsPaused,
-            .tooFewReplicas,
+            .tooFewReplicas, .tooManyClients,
         ]
         let advice: String? =
             switch warning.code {
@@ -339,6 +339,8 @@ extension StatusReport {
             case .quotaFull: "\(Self.workerAdvice) Or raise the quota in maxmemory-databases."
             case .queueGrowing:
                 "\(Self.workerAdvice) At the limit, its producers get -OOM."
+            case .tooManyClients:
+                "Close leaked connections with CLIENT KILL, or raise the limit with CONFIG SET maxclients. Both work at the limit."
             case .nodeCatchingUp: "Wait for it before you stop another node."
             case .certificateExpiring, .certificateExpired:
                 "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."

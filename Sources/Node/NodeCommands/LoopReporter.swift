@@ -25,6 +25,10 @@ struct LoopReporter {
     private var baseline = LoopStatistics()
     private var errorBaseline = 0
     private var rates = ServiceRates()
+    /// How many connections were refused, and when that count last rose.
+    private var refusals: (count: Int, at: Instant?) = (0, nil)
+    /// A refused client may try again only every few seconds.
+    private static var refusalMilliseconds: Int { 10_000 }
     /// The commits that the control plane knows of.
     private var reportedLatency = LatencyHistogram()
     /// This thread's recent CPU usage; `nil` where the shell doesn't measure it.
@@ -128,6 +132,11 @@ struct LoopReporter {
         activity.busyKeys = replicas.busyKeySearch.found
         activity.backlog = replicas.reportedBacklog
         activity.loadSources = services.loadProfiler.sources
+        if services.statistics.refusedConnections > refusals.count {
+            refusals = (services.statistics.refusedConnections, now)
+        }
+        activity.refusesClients =
+            refusals.at.map { now.milliseconds(since: $0) < Self.refusalMilliseconds } ?? false
         if let processorPercent, let machine = replicas.ledMachine(of: .whole(0)),
             machine.keyCount(of: .whole(0)) > 0
         {

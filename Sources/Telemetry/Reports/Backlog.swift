@@ -19,6 +19,8 @@ package struct Backlog: Equatable, Sendable {
     }
 
     package static let keyByteLimit = 128
+    /// Stands for the internal key of a partition.
+    package static let partitionName = Array("(a partition of a sharded stream)".utf8)
 
     package let database: DatabaseID
     /// At most the first ``keyByteLimit`` bytes.

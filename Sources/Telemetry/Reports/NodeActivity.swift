@@ -35,6 +35,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var backlog: Backlog?
     /// Sent from ``ApplyLevel/loadSources`` on.
     package var loadSources = LoadSources()
+    /// Whether it has lately refused clients at `maxclients`. Sent from ``ApplyLevel/loadSources`` on.
+    package var refusesClients = false
 
     package init() {}
 }
@@ -87,6 +89,7 @@ package struct LoopActivity: Sendable {
     package var proxy: ProxyActivity?
     package var backlog: Backlog?
     package var loadSources = LoadSources()
+    package var refusesClients = false
     package var databaseLoad: DatabaseLoad?
     /// For each numbered database, how often its clients have sent input. A pipeline usually counts once.
     package var roundTrips = [Int](repeating: 0, count: DatabaseID.wholeCount)
@@ -106,6 +109,7 @@ extension NodeActivity {
         case loopCount = 4
         case backlog = 5
         case loadSources = 6
+        case refusesClients = 7
     }
 
     /// - Parameters:
@@ -123,6 +127,7 @@ extension NodeActivity {
             slowCommands += loop.slowCommands
             databaseLoad = databaseLoad ?? loop.databaseLoad
             backlog = Backlog.worse(backlog, loop.backlog)
+            if loop.refusesClients { refusesClients = true }
         }
         roundTrips = (0..<DatabaseID.wholeCount).map { number in
             loops.reduce(0) { $0 + $1.roundTrips[number] }
@@ -181,6 +186,9 @@ extension NodeActivity {
             bytes.append(Section.loadSources.rawValue)
             loadSources.encode(into: &bytes)
         }
+        if refusesClients, level >= ApplyLevel.loadSources {
+            bytes.append(Section.refusesClients.rawValue)
+        }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -219,6 +227,7 @@ extension NodeActivity {
             case .loopCount: loopCount = max(1, Int(try reader.read(UInt8.self, "event loops")))
             case .backlog: backlog = try Backlog(reading: &reader)
             case .loadSources: loadSources = try LoadSources(reading: &reader)
+            case .refusesClients: refusesClients = true
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }
         }
