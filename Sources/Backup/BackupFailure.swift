@@ -33,6 +33,12 @@ func explaining<Result>(
         return try body()
     } catch {
         guard case .unavailable(let cause) = error else { throw error }
-        throw .unavailable("\(cause)\n\(consequence)")
+        guard cause.contains("OOM command not allowed") else {
+            throw .unavailable("\(cause)\n\(consequence)")
+        }
+        throw .unavailable(
+            "\(cause)\nThe data doesn't fit this cluster's memory limit. Data from a full cluster can exceed "
+                + "an equal limit, so raise it with CONFIG SET until all keys are written.\n\(consequence)"
+        )
     }
 }
