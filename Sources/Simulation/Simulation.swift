@@ -182,9 +182,11 @@ package enum Simulation {
         }
         guard world.waitForIdle() else { return }
         let after = world.workload.counts
-        if after.refused > before.refused || after.unknown > before.unknown {
+        // Leaderships may still be rebalanced.
+        let refused = after.refused - after.redirected - (before.refused - before.redirected)
+        if refused > 0 || after.unknown > before.unknown {
             return world.violate(
-                "long after the last fault, \(after.refused - before.refused) operations were "
+                "long after the last fault, \(refused) operations were "
                     + "refused and \(after.unknown - before.unknown) had an unknown outcome")
         }
         if after.done == before.done {

@@ -8,6 +8,8 @@ package struct ExpiryBound: Equatable, Sendable {
     package var partsPerMillion: Int
     /// What roundings and changes of leader may add, in milliseconds.
     package var slackMilliseconds: Int
+    /// What a key's TTL may lose besides when the key changes shards. Locks lose nothing.
+    package var transferMilliseconds = 0
     /// Stretches of time in which the bound does not hold, as all machines of a group lost their
     /// boot clocks while wall clocks were wrong: a deadline that such a stretch touches may pass
     /// at any time after it began.

@@ -19,8 +19,10 @@ package struct HistoryJudge: Sendable {
         bound: ExpiryBound, settledAt: UInt64 = HistoryEntry.openEnd, stepLimit: Int = 1_000_000
     ) {
         self.bound = bound
+        var ofKeys = bound
+        ofKeys.slackMilliseconds += bound.transferMilliseconds
         checker = LinearizabilityChecker(
-            model: SequentialModel(expiryBound: bound), settledAt: settledAt, stepLimit: stepLimit)
+            model: SequentialModel(expiryBound: ofKeys), settledAt: settledAt, stepLimit: stepLimit)
     }
 
     /// Judges one history.

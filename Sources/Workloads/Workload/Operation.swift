@@ -208,6 +208,8 @@ package struct OperationCounts: Equatable, Sendable {
     package var done = 0
     /// Operations that were given up although every attempt was refused.
     package var refused = 0
+    /// Those of them that were transactions after `WATCH` and got a redirection, so that only their watch was lost.
+    package var redirected = 0
     /// Operations whose outcome their client never learnt.
     package var unknown = 0
     /// Attempts that were refused, even if a later attempt succeeded.
@@ -220,6 +222,7 @@ package struct OperationCounts: Equatable, Sendable {
     package static func += (left: inout Self, right: Self) {
         left.done += right.done
         left.refused += right.refused
+        left.redirected += right.redirected
         left.unknown += right.unknown
         left.refusedAttempts += right.refusedAttempts
     }

@@ -550,6 +550,9 @@ package struct Workload: Sendable {
             // With a refused EXEC the watched keys are forgotten too.
             if case .setIfUnchanged? = attempt.operation {
                 counts.refused += 1
+                if refusal != .notDone || clients[client].redirection != nil {
+                    counts.redirected += 1
+                }
             } else {
                 clients[client].waiting.append(
                     Attempt(partition: attempt.partition, operation: attempt.operation))
