@@ -1,10 +1,17 @@
 """The trials of tools/overload, scaled down."""
+import contextlib
 import os
 import re
 import subprocess
+import sys
 
 import harness
 import pytest
+from messages import Client
+
+sys.path.append(str(harness.ROOT / "tools/lib"))
+from overload import retries, servers  # noqa: E402
+from overload.traffic import Traffic  # noqa: E402
 
 # About 200 jobs: a list of job IDs is a long queue only from 128 on.
 SCALE = ("--maxmemory", "3", "--job-size", "12000")
@@ -47,6 +54,25 @@ def test_slow_clients_stay_within_the_recommended_memory(entry: str, options: st
 def test_other_writes_pass_a_pipeline_of_slow_scripts(entry: str) -> None:
     table = run("pipeline", "--entry", entry, "--pipeline", "300", *CALM)
     assert re.search(rf"^\| A pipeline of 300 slow scripts \| {entry} \| another write waits for \d+ .* \| ok \|$", table, re.MULTILINE), table
+
+
+# The trial `retries` judges timings, so this test counts requests instead.
+@pytest.mark.parametrize("entry", ["leader", "follower", "proxy"])
+def test_requests_of_clients_that_have_timed_out_are_dropped(entry: str, tmp_path) -> None:
+    with servers.martlet(entry, tmp_path, settings=harness.CALM) as server, Client(server.port) as operator, \
+            contextlib.closing(Traffic(server.port, retries.script_call(server.port, "writes"))) as traffic:
+        rate = retries.FACTOR * max(traffic.saturate(16, 1), 100)
+
+        def drops_many() -> bool:
+            traffic.offer(rate, 1)
+            return operator.info("martlet_abandoned_clients") >= 500
+
+        harness.wait_until(drops_many, 30, "clients that time out are abandoned")
+        traffic.finish()
+        assert set(traffic.errors) == {"timeout"}
+        answered = sum(call.answered is not None for call in traffic.calls)
+        attempts = sum(call.attempts for call in traffic.calls)
+        assert answered <= operator.ask("INCRBY", "counter", 0) < attempts
 
 
 def test_all_connections_reconnect_at_once() -> None:
