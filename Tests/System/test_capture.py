@@ -124,6 +124,7 @@ def test_expired_fields_and_members_are_named(nodes, client, mode):
         {"event": "hexpired", "key": "k:large", "expired:a": "", "expired-omitted": "117"},
         {"event": "sexpired", "key": "k:set", "expired:x": "", "expired:y": "", "expired-omitted": "51", "expired-unnamed": "1"}]
     client.delete("events")
+    client.delete("k:hash")
 
 
 def test_an_aborted_script_leaves_neither_events_nor_a_rule(client):
