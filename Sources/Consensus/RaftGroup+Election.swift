@@ -150,7 +150,7 @@ extension RaftGroup {
         let report =
             if lacksEntries, settings.leaseMilliseconds == 0 {
                 // Machines may be paused, so the leader's clock may have stood still before it stamped those entries.
-                clock.reportSilence(now: now)
+                clock.reportLimit(toLogOf: request.lastTerm, now: now)
             } else if request.lastTerm > log.lastTerm {
                 clock.report(toLogOf: request.lastTerm, now: now)
             } else if lacksEntries, hasSleptSinceStamp {

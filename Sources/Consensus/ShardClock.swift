@@ -111,14 +111,15 @@ package struct ShardClock: Sendable {
     /// Unless this replica has heard that term's leader, its clock may be ahead of the one that deadlines rest on: that leader
     /// may have begun with stamps that came late. So it says only how much time has passed at most.
     package func report(toLogOf term: Term, now: Moment) -> ClockReport {
-        observedTerm < term ? reportSilence(now: now) : report(now: now)
+        observedTerm < term ? reportLimit(toLogOf: term, now: now) : report(now: now)
     }
 
-    /// A report of only how much time has passed at most, which leaves the clock's reading to the candidate.
-    func reportSilence(now: Moment) -> ClockReport {
+    /// A report that only limits the new leader's clock, and counts only if no voter has a running estimate.
+    func reportLimit(toLogOf term: Term, now: Moment) -> ClockReport {
         guard let observation else { return report(now: now) }
         let silence = now.boot.milliseconds(since: observation.instant)
-        return .rebooted(lastStamp: 0, wallDifference: Int64(silence))
+        let stamp = observedTerm < term ? 0 : observation.nanoseconds / Self.millisecond
+        return .rebooted(lastStamp: stamp, wallDifference: Int64(silence))
     }
 
     /// A report that is not ahead of the leader's clock after a long silence, even if the clocks' rates differ by a tenth.
@@ -202,11 +203,11 @@ package struct ShardClock: Sendable {
     }
 
     /// Where a new leader starts: the largest running estimate; without one, the last stamp plus the
-    /// smallest wall time that passed since; without any stamp, wall time.
+    /// smallest wall time that passed since, but no more than any voter's own sum; without any stamp, wall time.
     private static func start(from reports: [ClockReport], wallMilliseconds: Int64) -> Int64 {
         var running: Int64?
         var lastStamp: Int64?
-        var difference = Int64.max
+        var (difference, leastSum) = (Int64.max, highestStamp)
         for report in reports {
             switch report {
             case .unknown: continue
@@ -214,10 +215,13 @@ package struct ShardClock: Sendable {
             case .rebooted(let stamp, let passed):
                 lastStamp = max(lastStamp ?? stamp, stamp)
                 difference = min(difference, passed)
+                if stamp > 0 { leastSum = min(leastSum, stamp + passed) }
             }
         }
         if let running { return running }
-        if let lastStamp { return min(lastStamp + difference, highestStamp) }
+        if let lastStamp {
+            return min(lastStamp + difference, max(lastStamp, leastSum), highestStamp)
+        }
         return wallMilliseconds
     }
 }

@@ -192,7 +192,18 @@ struct ShardClockTests {
                 .rebooted(lastStamp: 5000, wallDifference: 700),
                 .rebooted(lastStamp: 4900, wallDifference: 400),
             ], floor: 0, now: Self.moment(0))
-        expect(clock.stamp(now: Self.moment(0)), equals: 5400)
+        expect(clock.stamp(now: Self.moment(0)), equals: 5300)
+    }
+
+    @Test("does not count a voter's lag as time that has passed since the last stamp")
+    func laggingVoter() {
+        var clock = Self.fresh()
+        clock.lead(
+            from: [
+                .rebooted(lastStamp: 25_000, wallDifference: 3_600_000),
+                .rebooted(lastStamp: 5000, wallDifference: 21_000),
+            ], floor: 25_000, now: Self.moment(0))
+        expect(clock.stamp(now: Self.moment(0)), equals: 26_000)
     }
 
     @Test("goes on after a restart in the same boot")
