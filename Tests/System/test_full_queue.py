@@ -269,6 +269,8 @@ def test_a_transaction_is_judged_at_exec(client):
     # Rolling back only the script would leave the marker without its job.
     reply = transaction(("SET", "enqueued", 1), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
     assert str(reply).startswith("-OOM") and client.ask("EXISTS", "enqueued") == 0, reply
+    reply = transaction(("ONCE", "job:1", "PX", 60_000), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
+    assert str(reply).startswith("-OOM") and client.ask("EXISTS", "job:1") == 0, reply
     assert transaction(session(), ("INCR", "visits")) == ["OK", 1]
     # As taskiq's worker does after each batch.
     locked = ("SET", "lock", "token", "NX"), ("EVAL", "redis.call('INCR', 'runs') return redis.call('DEL', KEYS[1])", 1, "lock")

@@ -60,6 +60,8 @@ extension CommandExecutor {
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
             let word = request[position]
+            // It would keep a rolled-back script's `-OOM` as the reply to every retry.
+            if case .once? = TransactionRequest.Queued(word) { hasPlainWrite = true }
             guard case .command? = TransactionRequest.Queued(word),
                 case let bytes = word.extracting(1..<word.count),
                 let row = parseKept(bytes, into: &frame), !table.isTransaction(row),
