@@ -191,7 +191,6 @@ package struct Subscribers: ~Copyable {
         for kind: TopicKind, _ names: [[UInt8]], of index: SessionIndex,
         _ services: borrowing LoopServices
     ) -> Bool {
-        guard services.connections[index].client?.isEvictionExempt == false else { return true }
         var cost = TopicBudget.Cost()
         for name in names {
             if listens(index), clients[index].names[Int(kind.rawValue)].index(of: name.span) != nil

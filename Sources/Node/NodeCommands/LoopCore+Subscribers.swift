@@ -219,9 +219,7 @@ extension LoopCore {
                 return disposition
             }
         }
-        if subscription.isAdding,
-            !subscribers.hasRoom(for: subscription.kind, names, of: index, services)
-        {
+        if subscription.isAdding, !hasRoom(for: subscription.kind, names, of: index) {
             return services.refuse(requester, TopicBudget.exceeded)
         }
         subscribers.change(
@@ -275,7 +273,7 @@ extension LoopCore {
         else {
             return waitForLevel(ApplyLevel.messages, of: row, for: requester, now: now)
         }
-        guard subscribers.hasRoom(for: .prefix, options.prefixes, of: index, services) else {
+        guard hasRoom(for: .prefix, options.prefixes, of: index) else {
             return services.refuse(requester, TopicBudget.exceeded)
         }
         if options.redirect != nil { return run(.redirect(options), for: index, now: now) }
@@ -283,6 +281,11 @@ extension LoopCore {
             options, redirect: nil, for: services.connections.reserveReply(for: requester), now: now
         )
         return dispositionOfQuery(of: index)
+    }
+
+    private func hasRoom(for kind: TopicKind, _ names: [[UInt8]], of index: SessionIndex) -> Bool {
+        services.connections[index].client?.isEvictionExempt != false
+            || subscribers.hasRoom(for: kind, names, of: index, services)
     }
 
     /// This loop's answer to ``NodeQuery/redirect(_:)``.
