@@ -32,13 +32,14 @@ struct Progress: Sendable {
     var matchAtHeartbeat = LogIndex.zero
     /// When to ask for a snapshot once more, in the snapshot state.
     var snapshotRetry = Instant.distantFuture
-    private(set) var session: UInt32 = 0
+    private(set) var session: UInt32
     private(set) var nonce: UInt64 = 0
     private var inflight: Deque<Inflight> = []
     private(set) var inflightByteCount = 0
 
-    init(member: Member, next: LogIndex, now: Instant) {
+    init(member: Member, next: LogIndex, session: UInt32 = 0, now: Instant) {
         self.member = member
+        self.session = session
         self.next = next
         lastHeard = now
     }

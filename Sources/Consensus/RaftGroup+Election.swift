@@ -301,7 +301,7 @@ extension RaftGroup {
         followers = configuration.members.filter { $0.replica != replica }.map {
             Progress(member: $0, next: log.lastIndex.next, now: now.boot)
         }
-        uncommittedByteCount = 0
+        (uncommittedByteCount, removedSession) = (0, 0)
         var index = commitIndex.next
         while let entry = log.entry(at: index) {
             uncommittedByteCount += entry.byteCount

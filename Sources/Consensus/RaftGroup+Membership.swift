@@ -38,11 +38,16 @@ extension RaftGroup {
     ) {
         configurations.append(configuration, at: log.lastIndex.next)
         let members = configuration.members
+        for follower in followers where !members.contains(follower.member) {
+            removedSession = max(removedSession, follower.session)
+        }
         followers.removeAll { follower in !members.contains(follower.member) }
         for member in members
         where member.replica != replica && followerPosition(member.replica) == nil {
             followers.append(
-                Progress(member: member, next: log.lastIndex.next, now: now.boot))
+                Progress(
+                    member: member, next: log.lastIndex.next, session: removedSession, now: now.boot
+                ))
         }
         if let transfer, !configuration.hasVote(transfer.target) { self.transfer = nil }
         updateLease()

@@ -91,6 +91,8 @@ package struct RaftGroup: Sendable {
 
     // Leader.
     var followers: [Progress] = []
+    /// The highest session of a member that was removed in this term. If it returns, it acknowledges nothing under a lower one.
+    var removedSession: UInt32 = 0
     /// The index of the leader's first entry of its term: reads need it applied.
     package internal(set) var readFloor = LogIndex.zero
     package internal(set) var uncommittedByteCount = 0

@@ -46,6 +46,24 @@ import Testing
         expect(!cluster.group(1).isAmnesiac)
     }
 
+    @Test("reaches a member that has lost power, was removed and returns in the same term")
+    func returningMember() throws {
+        var cluster = ScriptCluster(count: 3)
+        cluster.campaign(1)
+        cluster.settle()
+        cluster.restart(3, losingAfter: .zero)
+        cluster.run(200)
+        for learners in [[], [3]] {
+            let isBegun = cluster.configure(1, voters: [1, 2], learners: learners)
+            try require(isBegun)
+            cluster.run(50)
+        }
+        let index = cluster.propose(1, "a")
+        cluster.run(200)
+        expect(cluster.group(1).term, equals: Term(1))
+        expect(cluster.group(3).commitIndex, equals: try require(index))
+    }
+
     @Test("goes on with the only copy that is left") func onlyCopy() throws {
         var cluster = Self.led()
         cluster.crash(1)

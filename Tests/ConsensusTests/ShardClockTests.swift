@@ -149,6 +149,7 @@ struct ShardClockTests {
         cluster.settle()
         // The leader's machine is paused.
         for number in [2, 3] { cluster.tick(number, 100) }
+        cluster.tickAll(10)
         _ = cluster.propose(1, "a")
         cluster.settle(cut: [3])
         cluster.run(1_500, cut: [1])
