@@ -428,7 +428,7 @@ extension Replicas {
         if let session = services.connections.session(read.ticket.session) {
             services.connections.endRoundRead(of: session)
             if isBehindOwnWrite(session, index, services) {
-                return postpone(read, on: index, using: &services)
+                return postpone(read, on: index, now: now, using: &services)
             }
         }
         var context = services.executor.readContext(
@@ -439,13 +439,22 @@ extension Replicas {
         let isAnswered = answer(
             kept: read.request.span, at: read.location, on: index, &context, for: read.ticket,
             now: now, using: &services)
-        if !isAnswered, context.report.wait == nil { postpone(read, on: index, using: &services) }
+        if !isAnswered, context.report.wait == nil {
+            postpone(read, on: index, now: now, using: &services)
+        }
     }
 
     /// Makes a read wait for the next entry.
     private mutating func postpone(
-        _ read: RoundRead, on index: ShardIndex, using services: inout LoopServices
+        _ read: RoundRead, on index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
+        // An unapplied loan step may take its keys first, so it must be admitted again.
+        if read.hasTimedOut, services.cluster.spreads(read.location.database),
+            shards[index].lastOperation > shards[index].resolvedOperation
+        {
+            return failRequest(
+                read.ticket, slot: read.location.slot, of: index, now: now, using: &services)
+        }
         var operation = PendingOperation(ticket: read.ticket, location: read.location)
         operation.readFloor = shards[index].machine?.scriptClock.lastRead ?? 0
         let number = shards[index].appendRead(read.request.span, operation)

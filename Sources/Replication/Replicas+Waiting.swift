@@ -218,7 +218,8 @@ extension Replicas {
             RoundRead(
                 round: round, ticket: ticket,
                 location: KeyLocation(slot: waiter.slot, database: waiter.database),
-                request: block.remove(from: Request(bytes: waiter.request.span, frame: frame))))
+                request: block.remove(from: Request(bytes: waiter.request.span, frame: frame)),
+                hasTimedOut: true))
         handleRaftEffects(of: shard, now: now, using: &services)
     }
 

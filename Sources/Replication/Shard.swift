@@ -107,6 +107,8 @@ struct RoundRead: Sendable {
     var ticket: ReplyTicket
     var location: KeyLocation
     var request: [UInt8]
+    /// Whether it is the last try of a blocked read, so that its keys' custody was checked long ago.
+    var hasTimedOut = false
 }
 
 /// A request that certainly was not done and is answered once it is known who leads.

@@ -122,6 +122,26 @@ import Topology
         try expect(acquires("second", isBorrowed: nodeAhead == 0))
     }
 
+    @Test("a blocked read that times out behind an unapplied loan is not refused")
+    func timedOutRead() throws {
+        let rig = try makeRig(rules: "2 0 =user:")
+        let (reader, borrower) = (rig.connect(1, .plain), rig.connect(0, .plain))
+        let loan = [["MULTI"], ["INCR", "home"], ["EXISTS", "user:{a}"], ["EXEC"]]
+        _ = rig.run(loan, on: borrower)
+        _ = ask(rig, "XADD", "user:{a}", "1-0", "field", "value")
+        // Only an entry decides about this deadline, so the read's last try has to wait for one.
+        try require(rig.run([["PEXPIRE", "user:{a}", "100"]], on: reader) == ":1\r\n")
+        rig.receive([["XREAD", "BLOCK", "150", "STREAMS", "user:{a}", "$"]], on: reader)
+        rig.advance(milliseconds: 20)
+        for node in 0..<3 { rig.setDisk(of: node, isHung: true) }
+        rig.receive(loan, on: borrower)
+        rig.advance(milliseconds: 160)
+        try require(rig.take(reader).isEmpty)
+        for node in 0..<3 { rig.setDisk(of: node) }
+        rig.advance(milliseconds: 1000)
+        expect(rig.take(reader), equals: "*-1\r\n")
+    }
+
     @Test("a new subscriber gets a key's events in order though one of its feeds opens late")
     func lateFeed() throws {
         let rig = try makeRig(rules: "2 0 =user:")
