@@ -132,6 +132,26 @@ import Testing
         expect(pair.run("XREADGROUP GROUP g c COUNT 7 STREAMS KEY >").sharded, equals: .null)
     }
 
+    @Test(
+        "change nothing if one ID is invalid",
+        arguments: [
+            "XDEL KEY", "XACK KEY g", "XDELEX KEY IDS 9", "XACKDEL KEY g IDS 9",
+            "XNACK KEY g FAIL IDS 9",
+        ])
+    func invalidID(command: String) throws {
+        var pair = try Pair(seed: 3)
+        _ = pair.rig.run(
+            [["STREAM.SET", "sharded", "PARTITIONS", "4", "BY", "user"]], on: pair.clients[0])
+        for _ in 0..<8 { pair.add() }
+        _ = pair.run("XGROUP CREATE KEY g 0")
+        for _ in 0..<8 { _ = pair.run("XREADGROUP GROUP g c STREAMS KEY >") }
+        let (whole, sharded) = pair.run("\(command) #0 #1 #2 #3 #4 #5 #6 #7 *")
+        expect(whole, equals: .error("ERR Invalid stream ID specified as stream command argument"))
+        expect(sharded, equals: whole)
+        expect(pair.run("XLEN KEY").sharded, equals: .integer(8))
+        expect(pair.run("XPENDING KEY g - + 10 c").sharded.elements?.count, equals: 8)
+    }
+
     @Test("wake who waits, and end the wait as for any stream") func waiting() throws {
         let pair = try Pair(seed: 2)
         let (rig, client) = (pair.rig, pair.clients[0])

@@ -207,15 +207,15 @@ struct PartitionCommand: Sendable {
         }
     }
 
-    /// What each partition is asked, and where its IDs were in the request. An ID that no partition can have, or that is
-    /// none, goes to the first one for its answer.
+    /// What each partition is asked, and where its IDs were in the request. An ID that no partition can have goes to the
+    /// first one for its answer. So does a whole request with an invalid ID, which must change nothing.
     private func shares(
         of ids: Range<Int>, areCounted: Bool, _ request: borrowing Request
     ) -> [(request: PartitionRequest, positions: [Int])] {
         var positions = [[Int]](repeating: [], count: sharding.partitionCount)
         for index in ids {
-            let id = StreamID(request[index])
-            positions[id.flatMap { sharding.partition(of: $0) } ?? 0].append(index)
+            guard let id = StreamID(request[index]) else { return [(self.request(0), Array(ids))] }
+            positions[sharding.partition(of: id) ?? 0].append(index)
         }
         return positions.indices.filter { !positions[$0].isEmpty }.map { partition in
             var share = self
