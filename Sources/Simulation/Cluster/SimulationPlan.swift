@@ -288,6 +288,8 @@ package struct SimulationPlan: Sendable {
         (parkMilliseconds, unknownMilliseconds) = (1_000, 5_000)
         plainDatabaseZero = .whole(0)
         diskSpeed.stallPercent = 0
+        // The drills' values of 16 kB would need more syncs than fit into a request's timeout.
+        if diskSpeed.syncMean >= .milliseconds(4) { partByteCount = max(partByteCount, 80) }
     }
 
     /// A small cluster with far more data than in the other drills, which goes in larger pieces.

@@ -225,10 +225,6 @@ extension World {
     /// Replaces a node that has shards by one that has none.
     func replaceSomeNode() {
         guard mayLose else { return }
-        let spare = directory.nodes.keys.first { node in
-            nodes.contains { $0.process?.nodeID == node }
-                && directory.shards.values.allSatisfy { $0.replica(on: node) == nil }
-        }
         let others = directory.nodes.keys.filter { node in
             directory.shards.values.contains { $0.replica(on: node) != nil }
                 && nodes.contains { $0.lastID == node && hasSeeds(besides: $0.index) }
@@ -237,6 +233,26 @@ extension World {
         let old = random.choice(of: others)
         loss = .departure(old)
         request(.replace(old, by: spare))
+    }
+
+    /// A running node without shards.
+    private var spare: NodeID? {
+        directory.nodes.keys.first { node in
+            nodes.contains { $0.process?.nodeID == node }
+                && directory.shards.values.allSatisfy { $0.replica(on: node) == nil }
+        }
+    }
+
+    /// A request that seemed lost may have given two nodes the same successor. The second would wait for `cluster.join-delay`.
+    private func replaceTakenSuccessors() {
+        for (node, departure) in directory.departures {
+            guard let successor = departure.successor, let spare,
+                directory.shards.values.contains(where: {
+                    !$0.isMoving && $0.replica(on: node) != nil && $0.replica(on: successor) != nil
+                })
+            else { continue }
+            request(.replace(node, by: spare))
+        }
     }
 
     func request(_ wish: ClusterWish) {
@@ -261,6 +277,7 @@ extension World {
     /// Checks whether a loss is repaired, and asks for what an operator would ask for.
     func mend() {
         recover()
+        replaceTakenSuccessors()
         switch loss {
         case .replicas(let lost):
             let rest = lost.filter {

@@ -25,6 +25,8 @@ struct FullQueueDrill {
         drills.connect(drills.producer, to: node)
         drills.insist("FLUSHALL")
         limitMemory(to: world.random.chance(percent: 50) ? (Self.limit, "0") : ("1gb", Self.limit))
+        // A slow follower may still hold the earlier drills' data, and rightly reports that it is full.
+        drills.awaitFollowers()
         for round in 0..<Self.roundCount where world.isFaultless {
             produceUntilRefused()
             if round == Self.roundCount / 2 { crashLeader(unless: node) }
