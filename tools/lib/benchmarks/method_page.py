@@ -1,7 +1,7 @@
 """The manual's page on how the benchmarks are measured and regenerated."""
 from . import network_report, report
 from .formatting import section
-from .jobs import applications, standalone_port
+from .jobs import applications, cpu_cost, standalone_port
 from .rounds import Result
 
 PATH = "internals/benchmarks.md"
@@ -32,4 +32,5 @@ def markdown(document: Result) -> str:
         lines += section("Applications", "\n".join(applications.legend(felt, "../")))
     if leading := report.leading_results(document):
         lines += section("Standalone port", "\n".join(standalone_port.legend(leading)))
-    return "\n".join(lines + section("Throughput", THROUGHPUT) + section(network_report.TITLE, network_report.METHOD)) + "\n"
+    lines += section("CPU time", cpu_cost.METHOD) + section("Throughput", THROUGHPUT)
+    return "\n".join(lines + section(network_report.TITLE, network_report.method(document))) + "\n"

@@ -45,17 +45,28 @@ def by_row(document: Result) -> dict[str, Result]:
     return {result["row"]: result for result in document["results"] if result["row"] in ROWS}
 
 
+def provenance(document: Result) -> str:
+    """Says which commit each row was measured with."""
+    rows_by_run: dict[str, list[str]] = {}
+    for row, result in by_row(document).items():
+        rows_by_run.setdefault("Martlet `{commit}` ({date}, {cores} cores)".format(**result["machine"]), []).append(f"`{row}`")
+    return "".join(f"- {run} measured {', '.join(rows)}.\n" for run, rows in rows_by_run.items())
+
+
+def method(document: Result) -> str:
+    return f"{METHOD}\n\nThese rows are measured separately from the others:\n\n{provenance(document)}".rstrip() if by_row(document) else METHOD
+
+
 def markdown(document: Result, method_link: str = "") -> list[str]:
     """Without a link, the method follows the tables."""
     if not (results := by_row(document)):
         return []
-    runs = sorted({"`{commit}` ({date}, {cores} cores)".format(**result["machine"]) for result in results.values()})
     peers = sorted({result["peer"] for result in results.values() if "peer" in result})
-    text = (f"Martlet {' and '.join(runs)}" + f" and {' and '.join(peers)}" * bool(peers) + " ran in network namespaces, with data in memory. "
-            "**Capacities are projections** from the busiest node's CPU time to a core per node" + f" ([method]({method_link}))" * bool(method_link)
+    text = (f"{' and '.join(['Martlet', *peers])} ran in network namespaces, with data in memory. "
+            "**Capacities are projections** from the busiest node's CPU time to a core per node" + f" ([method and commits]({method_link}))" * bool(method_link)
             + ". Valkey replicates asynchronously.")
     return [*section(TITLE, text), *scale_report.capacity_table(results), *distance_report.markdown(results), *scale_report.idle_table(results),
-            *([] if method_link else ["", "### Method", "", METHOD])]
+            *([] if method_link else ["", "### Method", "", method(document)])]
 
 
 def merged(earlier: Result, fresh: Result, is_partial: bool) -> Result:

@@ -53,6 +53,8 @@ HEADLINES = {
     "cpu-get-16": "`GET` on 1 node, pipeline of 16, by CPU time", "cpu-set-16": "`SET` on 1 node, fsync every second, pipeline of 16, by CPU time"}
 SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
 
+WAITAOF_STALL = "Valkey can stall for up to a second on a `WAITAOF` that is pipelined behind its writes, as it is here. That may favor Martlet."
+
 HOW_TO_MEASURE = """\
 To load your own cluster, use either command. **Both write keys.**
 
@@ -78,7 +80,7 @@ def standalone(results: Sequence[Result]) -> list[str]:
     return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
             *standalone_port.comparison(results), "",
             f"The [method]({method_page.PATH}#standalone-port) defines the columns and peers. `WAITAOF` matches Martlet's durability. "
-            "A lock takes etcd two round trips and Martlet one, which favors Martlet."]
+            f"{WAITAOF_STALL} A lock takes etcd two round trips and Martlet one, which favors Martlet."]
 
 
 def workloads(results: Sequence[Result]) -> list[str]:
@@ -117,7 +119,7 @@ def markdown(document: Result) -> str:
     if leading:
         lines += standalone(leading)
     if costs := report.results_of(document, cpu_cost.ROWS):
-        lines += cpu_cost.markdown(costs)
+        lines += cpu_cost.markdown(costs, f"{method_page.PATH}#cpu-time")
     if others:
         lines += workloads(others)
     lines += losses(leading + costs + others + [results[row] for row in AT_REST if row in results])
@@ -128,20 +130,30 @@ def markdown(document: Result) -> str:
     return "\n".join(lines + section("How to measure", HOW_TO_MEASURE)) + "\n"
 
 
+def spread(result: Result) -> str:
+    """The lowest and highest ratio of a headline row's rounds."""
+    return cpu_cost.spread(result) if result["row"] in cpu_cost.ROWS else "{:.2f}–{:.2f}".format(*standalone_port.spread(result))
+
+
 def with_summary(readme: str, document: Result) -> str:
     """Replaces the text between the README's markers."""
     results = {result["row"]: result for result in document["results"]}
     felt = report.results_of(document, applications.ROWS)
-    lines = [*(applications.comparison(felt) if felt else []), *table(["48 clients", "Peer", "Speed"], 2, [
-        (label, results[row]["peer"], f"{results[row]['ratio']:.2f} ×") for row, label in HEADLINES.items() if row in results]), "",
-        f"All servers and clients share {document['machine']['cores']} cores and one disk. The floor is the least time that three synced logs take there. "
-        "The rows by CPU time come from `redis-benchmark`."]
+    headlines = [(label, results[row]) for row, label in HEADLINES.items() if row in results]
+    lines = [*(applications.comparison(felt) if felt else []), *table(["48 clients", "Peer", "Speed", "Range of rounds"], 2, [
+        (label, result["peer"], f"{result['ratio']:.2f} ×", spread(result)) for label, result in headlines]), ""]
+    if any("WAITAOF" in result["peer"] for _, result in headlines):
+        lines += [WAITAOF_STALL, ""]
+    lines.append(f"The figures are from commit `{document['machine']['commit']}`. All servers and clients share {document['machine']['cores']} cores and one disk. "
+                 "The floor is the least time that three synced logs take there. The rows by CPU time come from `redis-benchmark`.")
     if durable := results.get("sync-set-1"):
         lines.append(f"Unpipelined durable writes reach {durable['ratio']:.2f} × the throughput of one unreplicated Redis with `appendfsync always`.")
     if crash := results.get(failover.ROW):
         hang = results.get(hung_leader.ROW)
-        lines.append(f"Failover takes {crash['median_gap_ms'] / 1000:.2f} s after a crash"
-                     + (f", and {statistics.median(hang['waits_s']):.2f} s after a hang." if hang else "."))
+        lines += ["", f"The cluster accepts writes again {crash['median_gap_ms'] / 1000:.2f} s after a crash"
+                  + (f", and {statistics.median(hang['waits_s']):.2f} s after a hang." if hang else "."),
+                  "That is the server's time. Without [the proxy](docs/proxy.md), [many clients take far longer](docs/failover.md): "
+                  "some still wait for a hung node after 30 s."]
     text, count = SUMMARY.subn(lambda match: match[1] + "\n".join([*lines, match[2]]), readme)
     assert count == 1, "the README lacks the markers of its performance summary"
     return text

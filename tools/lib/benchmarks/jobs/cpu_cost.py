@@ -82,6 +82,10 @@ def run(options: Options) -> Iterator[Result]:
                    "peer_median": found[cheapest], "rounds": rounds}
 
 
+METHOD = ("Pipelined `GET` leads by less under `redis-benchmark` than under `martlet bench`: the slower generator lets Martlet sleep between "
+          "pipelines, and waking up costs CPU time.")
+
+
 def spread(result: Result) -> str:
     """The lowest and highest ratio within a round."""
     rounds = result["rounds"]
@@ -89,10 +93,11 @@ def spread(result: Result) -> str:
     return f"{min(ratios):.2f}–{max(ratios):.2f}"
 
 
-def markdown(results: Sequence[Result]) -> list[str]:
+def markdown(results: Sequence[Result], method_link: str = "") -> list[str]:
+    """Without a link, the explanation is part of the section."""
     return [*section("CPU time under redis-benchmark", (
         f"{CLIENTS} clients load one `periodic` node in {len(results[0]['rounds']['martlet'])} rounds, beside the cheaper of Redis and Valkey. "
-        "Pipelined `GET` leads by less than under `martlet bench`: the slower generator lets Martlet sleep between pipelines, and waking up costs CPU time.")),
+        + (f"[The load generator affects the ratios]({method_link})." if method_link else METHOD))),
         *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Spread", "Sleeps per 100 pipelines"], 2, [
             (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**", spread(result),
              pair(result, "sleeps_per_100_pipelines", ".1f")) for result in results])]
