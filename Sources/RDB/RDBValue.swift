@@ -26,7 +26,8 @@ package struct RDBValue {
     private var deadlines: [Int64] = []
     /// What it holds, if that must not be stored.
     package private(set) var unstorable: String?
-    private static let distantField = "a field that expires later than \(FieldExpiration.limit) ms"
+    private static let distantField =
+        "a field that expires later than \(ElementExpiration.limit) ms"
 
     /// `byteLimit` bounds the memory and the time that reading takes.
     package init(byteLimit: Int) { strings = RDBStrings(byteLimit: byteLimit) }
@@ -238,7 +239,7 @@ package struct RDBValue {
     private mutating func append(deadline: Int64?) throws(CommandError) {
         guard let deadline else { return deadlines.append(Keyspace.noDeadline) }
         guard deadline >= 0 else { throw .badFormat }
-        if deadline > FieldExpiration.limit { unstorable = Self.distantField }
+        if deadline > ElementExpiration.limit { unstorable = Self.distantField }
         deadlines.append(deadline)
     }
 

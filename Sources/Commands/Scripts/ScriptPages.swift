@@ -63,7 +63,7 @@ enum ScriptPages {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try FieldScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
             guard options.withValues || type == .hash else { throw .syntax }
             var meter = PageMeter()
             try meter.willExamine(keyspace.pageSize(at: place, count: options.count), &context)

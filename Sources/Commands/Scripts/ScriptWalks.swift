@@ -102,7 +102,7 @@ package enum ScriptWalks {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try FieldScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
             var found: [[UInt8]] = []
             let ending = endingWork(context)
             var work = 0

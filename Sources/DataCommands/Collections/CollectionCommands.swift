@@ -43,7 +43,7 @@ enum CollectionCommands {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try FieldScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
             guard options.withValues else { throw .syntax }
             let inlineWork = context.inlineWork
             var work = 0

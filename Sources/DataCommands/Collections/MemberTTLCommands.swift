@@ -62,12 +62,12 @@ enum MemberTTLCommands {
     {
         { keyspace, request, context, reply throws(CommandError) in
             var place = try context.locate(request[1], of: .set, in: keyspace)
-            let deadline = try FieldExpiration.deadline(
+            let deadline = try ElementExpiration.deadline(
                 request[2], unit, isRelative: isRelative, command: name, now: context.now)
-            let options = try FieldExpireOptions(parsing: request, of: .member)
-            try context.willChangeDeadlines(options.fields.count)
-            reply.array(options.fields.count)
-            for index in options.fields.indices {
+            let options = try ElementExpireOptions(parsing: request, of: .member)
+            try context.willChangeDeadlines(options.elements.count)
+            reply.array(options.elements.count)
+            for index in options.elements.indices {
                 guard
                     let current = context.deadline(
                         of: request[index], in: keyspace.elements(at: place))
@@ -91,7 +91,7 @@ enum MemberTTLCommands {
     private static let spersist: WriteBody = {
         keyspace, request, context, reply throws(CommandError) in
         var place = try context.locate(request[1], of: .set, in: keyspace)
-        let members = try FieldList(parsing: request, at: 2, of: .member)
+        let members = try ElementList(parsing: request, at: 2, of: .member)
         try context.willChangeDeadlines(members.count)
         reply.array(members.count)
         for index in members.indices {
@@ -109,7 +109,7 @@ enum MemberTTLCommands {
 
     private static let saddex: WriteBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .saddex, now: context.now)
+        let options = try ElementSetOptions(parsing: request, .saddex, now: context.now)
         var place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willChangeDeadlines(options.count)
         guard allows(options, request, keyspace.elements(at: place), &context) else {
@@ -142,7 +142,7 @@ enum MemberTTLCommands {
     /// Answers if the condition fails.
     private static let peekSaddex: PeekBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .saddex, now: context.present)
+        let options = try ElementSetOptions(parsing: request, .saddex, now: context.present)
         guard options.condition != .none else { return false }
         let place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willPass(options.count, of: .set)
@@ -152,7 +152,7 @@ enum MemberTTLCommands {
     }
 
     private static func allows(
-        _ options: FieldSetOptions, _ request: borrowing Request, _ elements: Elements,
+        _ options: ElementSetOptions, _ request: borrowing Request, _ elements: Elements,
         _ context: inout ExecutionContext
     ) -> Bool {
         guard options.condition != .none else { return true }
@@ -181,7 +181,7 @@ enum MemberTTLCommands {
     private static func time(_ unit: Expiration.Unit, isRelative: Bool) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
             let place = try context.locate(request[1], of: .set, in: keyspace)
-            let members = try FieldList(parsing: request, at: 2, of: .member)
+            let members = try ElementList(parsing: request, at: 2, of: .member)
             try context.willPass(members.count, of: .set)
             let elements = keyspace.elements(at: place)
             reply.array(members.count)

@@ -26,11 +26,11 @@ extension HashCommands {
         _ context: inout ExecutionContext, _ reply: inout ReplyWriter
     ) throws(CommandError) {
         var place = try context.locateHash(of: request, in: keyspace)
-        let deadline = try FieldExpiration.deadline(
+        let deadline = try ElementExpiration.deadline(
             request[2], unit, isRelative: isRelative, command: name, now: context.now)
-        let options = try FieldExpireOptions(parsing: request)
-        reply.array(options.fields.count)
-        for index in options.fields.indices {
+        let options = try ElementExpireOptions(parsing: request)
+        reply.array(options.elements.count)
+        for index in options.elements.indices {
             guard place.isPresent,
                 let current = keyspace.fieldDeadline(request[index], at: place)
             else {
@@ -73,11 +73,11 @@ extension HashCommands {
         _ context: inout ExecutionContext, _ reply: inout ReplyWriter
     ) throws(CommandError) -> Bool {
         let place = try context.locateHash(of: request, in: keyspace)
-        let deadline = try FieldExpiration.deadline(
+        let deadline = try ElementExpiration.deadline(
             request[2], unit, isRelative: isRelative, command: name, now: context.present)
-        let options = try FieldExpireOptions(parsing: request)
+        let options = try ElementExpireOptions(parsing: request)
         var answers: [Int] = []
-        for index in options.fields.indices {
+        for index in options.elements.indices {
             guard place.isPresent,
                 let current = context.fieldDeadline(request[index], at: place, in: keyspace)
             else {
@@ -98,7 +98,7 @@ extension HashCommands {
 
     static let hpersist: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var place = try context.locateHash(of: request, in: keyspace)
-        let fields = try FieldList(parsing: request, at: 2)
+        let fields = try ElementList(parsing: request, at: 2)
         reply.array(fields.count)
         for index in fields.indices {
             let deadline =
@@ -115,7 +115,7 @@ extension HashCommands {
     /// No field with a deadline.
     static let peekHpersist: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateHash(of: request, in: keyspace)
-        let fields = try FieldList(parsing: request, at: 2)
+        let fields = try ElementList(parsing: request, at: 2)
         var answers: [Int] = []
         for index in fields.indices {
             let deadline =
@@ -154,7 +154,7 @@ extension HashCommands {
         _ shown: (_ deadline: Int64, _ present: Int64) -> Int64
     ) throws(CommandError) {
         let place = try context.locateHash(of: request, in: keyspace)
-        let fields = try FieldList(parsing: request, at: 2)
+        let fields = try ElementList(parsing: request, at: 2)
         reply.array(fields.count)
         for index in fields.indices {
             let deadline =
@@ -173,7 +173,7 @@ extension HashCommands {
     // MARK: HGETEX and HSETEX
 
     static let hgetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .hgetex, now: context.now)
+        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.now)
         var place = try context.locateHash(of: request, in: keyspace)
         reply.array(options.count)
         for index in options.names {
@@ -194,7 +194,7 @@ extension HashCommands {
     }
 
     static let peekHgetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(parsing: request, .hgetex, now: context.present)
+        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.present)
         let place = try context.locateHash(of: request, in: keyspace)
         if options.time != .none, place.isPresent {
             for index in options.names {
@@ -210,7 +210,7 @@ extension HashCommands {
     }
 
     static let hsetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(
+        let options = try ElementSetOptions(
             parsing: request, .hsetex, now: context.now, level: context.level)
         var place = try context.locateHash(of: request, in: keyspace)
         guard allows(options, request, place, keyspace, &context) else { return reply.integer(0) }
@@ -235,7 +235,7 @@ extension HashCommands {
     }
 
     static let peekHsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try FieldSetOptions(
+        let options = try ElementSetOptions(
             parsing: request, .hsetex, now: context.present, level: context.level)
         let place = try context.locateHash(of: request, in: keyspace)
         if allows(options, request, place, keyspace, &context) { return false }
@@ -244,7 +244,7 @@ extension HashCommands {
     }
 
     private static func allows(
-        _ options: FieldSetOptions, _ request: borrowing Request, _ place: borrowing Place,
+        _ options: ElementSetOptions, _ request: borrowing Request, _ place: borrowing Place,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) -> Bool {
         if let mustExist = options.mustKeyExist, mustExist != place.isPresent { return false }

@@ -14,7 +14,7 @@ extension HashCommands {
         guard place.isPresent else {
             return ScanRequest.answer(next: 0, found: [], into: &reply)
         }
-        let options = try FieldScanOptions(parsing: request, for: .hash, level: context.level)
+        let options = try ElementScanOptions(parsing: request, for: .hash, level: context.level)
         let inlineWork = context.inlineWork
         var work = 0
         var found: [[UInt8]] = []
@@ -101,7 +101,7 @@ extension HashCommands {
 
     static let hgetdel: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         var place = try context.locateHash(of: request, in: keyspace)
-        let fields = try FieldList(parsing: request, at: 2)
+        let fields = try ElementList(parsing: request, at: 2)
         reply.array(fields.count)
         for index in fields.indices {
             answer(request[index], place, keyspace, &context, &reply)
@@ -112,7 +112,7 @@ extension HashCommands {
     /// No such fields.
     static let peekHgetdel: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locateHash(of: request, in: keyspace)
-        let fields = try FieldList(parsing: request, at: 2)
+        let fields = try ElementList(parsing: request, at: 2)
         if place.isPresent {
             for index in fields.indices where keyspace.field(request[index], at: place) != nil {
                 return false

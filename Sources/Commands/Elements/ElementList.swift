@@ -1,7 +1,7 @@
 import RESP
 
 /// The arguments `FIELDS count name …`, or the same with `MEMBERS`.
-package struct FieldList {
+package struct ElementList {
     /// The index of the first name.
     let first: Int
     package let count: Int

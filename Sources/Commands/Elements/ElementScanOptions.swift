@@ -3,7 +3,7 @@ import Primitives
 import RESP
 
 /// The options of `HSCAN`, `SSCAN` and `ZSCAN`.
-package struct FieldScanOptions {
+package struct ElementScanOptions {
     private var pattern: GlobPattern?
     package private(set) var count = 10
     package private(set) var withValues = true

@@ -2,7 +2,7 @@ import Primitives
 import RESP
 
 /// The arguments of `HGETEX`, `HSETEX` and `SADDEX` behind the key: options and `FIELDS count …`, in any order.
-package struct FieldSetOptions {
+package struct ElementSetOptions {
     package enum Command: String {
         case hgetex
         case hsetex
@@ -50,7 +50,7 @@ package struct FieldSetOptions {
         var index = 2
         while index < request.count {
             if command.noun.isKeyword(request[index]) {
-                try takeFields(request, index)
+                try takeElements(request, index)
                 index = first + count * command.stride
             } else if try takeTime(request, index, now) {
                 index += 2
@@ -70,7 +70,7 @@ package struct FieldSetOptions {
         Swift.stride(from: first, to: first + count * command.stride, by: command.stride)
     }
 
-    private mutating func takeFields(
+    private mutating func takeElements(
         _ request: borrowing Request, _ index: Int
     ) throws(CommandError) {
         guard count == 0 else { throw command.noun.keywordTwice }
@@ -107,7 +107,7 @@ package struct FieldSetOptions {
         try setTime(.none)
         guard index + 1 < request.count else { throw CommandError("ERR missing expire time") }
         time = .deadline(
-            try FieldExpiration.deadline(
+            try ElementExpiration.deadline(
                 request[index + 1], unit, isRelative: isRelative, command: command.rawValue,
                 now: now))
         return true

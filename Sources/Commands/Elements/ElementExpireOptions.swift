@@ -2,20 +2,20 @@ import RESP
 
 /// The arguments of the `HEXPIRE` and `SEXPIRE` families behind the time: `[NX|XX|GT|LT] FIELDS count name …`, in any
 /// order.
-package struct FieldExpireOptions {
+package struct ElementExpireOptions {
     package private(set) var conditions = ExpireOptions()
-    package let fields: FieldList
+    package let elements: ElementList
 
     package init(parsing request: borrowing Request, of noun: ElementNoun = .field)
         throws(CommandError)
     {
-        var fields: FieldList?
+        var elements: ElementList?
         var index = 3
         while index < request.count {
             if noun.isKeyword(request[index]) {
-                guard fields == nil else { throw noun.keywordTwice }
+                guard elements == nil else { throw noun.keywordTwice }
                 let list = try Self.list(request, at: index, of: noun)
-                fields = list
+                elements = list
                 index = list.indices.upperBound
             } else if conditions.take(request[index]) {
                 index += 1
@@ -23,16 +23,16 @@ package struct FieldExpireOptions {
                 throw .unknownArgument(request[index])
             }
         }
-        guard let fields else { throw noun.missingKeyword }
+        guard let elements else { throw noun.missingKeyword }
         guard conditions.count <= 1 else {
             throw CommandError("ERR Multiple condition flags specified")
         }
-        self.fields = fields
+        self.elements = elements
     }
 
     private static func list(
         _ request: borrowing Request, at index: Int, of noun: ElementNoun
-    ) throws(CommandError) -> FieldList {
+    ) throws(CommandError) -> ElementList {
         guard index + 2 < request.count else {
             throw CommandError(
                 "ERR \(noun.keyword) requires at least num\(noun.rawValue)s and one \(noun.rawValue) argument"
@@ -45,6 +45,6 @@ package struct FieldExpireOptions {
         guard count <= Int64(request.count - index - 2) else {
             throw CommandError("ERR wrong number of arguments")
         }
-        return FieldList(first: index + 2, count: Int(count))
+        return ElementList(first: index + 2, count: Int(count))
     }
 }

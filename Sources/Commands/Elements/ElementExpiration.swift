@@ -1,7 +1,7 @@
 import RESP
 
 /// When fields of a hash or members of a set are to end, as an argument says it.
-package enum FieldExpiration {
+package enum ElementExpiration {
     /// The latest deadline (Redis: `HFE_MAX_ABS_TIME_MSEC`).
     package static let limit: Int64 = (1 << 46) - 1
 
