@@ -30,7 +30,8 @@ enum MemberTTLCommands {
             since: "8.12.0", group: .set, complexity: complexity, flags: [.write, .fast],
             keys: "RW update", level: ApplyLevel.memberDeadlines,
             differs: Command.followsDocumentation,
-            does: .write(.brief, .namedKeys, .change("spersist", .set)), body: .write(spersist)),
+            does: .write(.brief, .namedKeys, .change("spersist", .set)),
+            body: .write(ElementTTLs.persist(.member))),
     ]
 
     private static func describe(_ unit: Expiration.Unit, isRelative: Bool) -> (
@@ -54,55 +55,8 @@ enum MemberTTLCommands {
             flags: [.write, .denyOOM, .fast], keys: "RW update", level: ApplyLevel.memberDeadlines,
             differs: "\(Command.followsDocumentation) Refused when memory is full.",
             does: .write(.brief, .namedKeys, .memberDeadlines),
-            body: .write(expire(name.lowercased(), unit, isRelative: isRelative)))
-    }
-
-    private static func expire(_ name: String, _ unit: Expiration.Unit, isRelative: Bool)
-        -> WriteBody
-    {
-        { keyspace, request, context, reply throws(CommandError) in
-            var place = try context.locate(request[1], of: .set, in: keyspace)
-            let deadline = try ElementExpiration.deadline(
-                request[2], unit, isRelative: isRelative, command: name, now: context.now)
-            let options = try ElementExpireOptions(parsing: request, of: .member)
-            try context.willChangeDeadlines(options.elements.count)
-            reply.array(options.elements.count)
-            for index in options.elements.indices {
-                guard
-                    let current = context.deadline(
-                        of: request[index], in: keyspace.elements(at: place))
-                else {
-                    reply.integer(-2)
-                    continue
-                }
-                if !options.conditions.allows(deadline, instead: current) {
-                    reply.integer(0)
-                } else if deadline <= context.now {
-                    keyspace.removeMember(request[index], at: &place)
-                    reply.integer(2)
-                } else {
-                    keyspace.setMemberDeadline(deadline, of: request[index], at: &place)
-                    reply.integer(1)
-                }
-            }
-        }
-    }
-
-    private static let spersist: WriteBody = {
-        keyspace, request, context, reply throws(CommandError) in
-        var place = try context.locate(request[1], of: .set, in: keyspace)
-        let members = try ElementList(parsing: request, at: 2, of: .member)
-        try context.willChangeDeadlines(members.count)
-        reply.array(members.count)
-        for index in members.indices {
-            let deadline = context.deadline(of: request[index], in: keyspace.elements(at: place))
-            if let deadline, deadline != Keyspace.noDeadline {
-                keyspace.setMemberDeadline(Keyspace.noDeadline, of: request[index], at: &place)
-                reply.integer(1)
-            } else {
-                reply.integer(deadline == nil ? -2 : -1)
-            }
-        }
+            body: .write(
+                ElementTTLs.expire(name.lowercased(), of: .member, unit, isRelative: isRelative)))
     }
 
     // MARK: SADDEX

@@ -4,111 +4,46 @@ import RESP
 
 /// The commands about deadlines of fields.
 extension HashCommands {
-    static let hexpire: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        try expire("hexpire", .seconds, true, &keyspace, request, &context, &reply)
-    }
+    static let hexpire = ElementTTLs.expire("hexpire", of: .field, .seconds, isRelative: true)
+    static let hpexpire = ElementTTLs.expire(
+        "hpexpire", of: .field, .milliseconds, isRelative: true)
+    static let hexpireat = ElementTTLs.expire("hexpireat", of: .field, .seconds, isRelative: false)
+    static let hpexpireat = ElementTTLs.expire(
+        "hpexpireat", of: .field, .milliseconds, isRelative: false)
+    static let hpersist = ElementTTLs.persist(.field)
 
-    static let hpexpire: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        try expire("hpexpire", .milliseconds, true, &keyspace, request, &context, &reply)
-    }
-
-    static let hexpireat: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        try expire("hexpireat", .seconds, false, &keyspace, request, &context, &reply)
-    }
-
-    static let hpexpireat: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        try expire("hpexpireat", .milliseconds, false, &keyspace, request, &context, &reply)
-    }
-
-    private static func expire(
-        _ name: String, _ unit: Expiration.Unit, _ isRelative: Bool,
-        _ keyspace: inout Keyspace, _ request: borrowing Request,
-        _ context: inout ExecutionContext, _ reply: inout ReplyWriter
-    ) throws(CommandError) {
-        var place = try context.locateHash(of: request, in: keyspace)
-        let deadline = try ElementExpiration.deadline(
-            request[2], unit, isRelative: isRelative, command: name, now: context.now)
-        let options = try ElementExpireOptions(parsing: request)
-        reply.array(options.elements.count)
-        for index in options.elements.indices {
-            guard place.isPresent,
-                let current = keyspace.fieldDeadline(request[index], at: place)
-            else {
-                reply.integer(-2)
-                continue
-            }
-            if !options.conditions.allows(deadline, instead: current) {
-                reply.integer(0)
-            } else if deadline <= context.now {
-                _ = keyspace.removeField(request[index], at: &place)
-                reply.integer(2)
-            } else {
-                keyspace.setFieldDeadline(deadline, of: request[index], at: &place)
-                reply.integer(1)
-            }
-        }
-    }
-
-    static let peekHexpire: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        try peekExpire("hexpire", .seconds, true, keyspace, request, &context, &reply)
-    }
-
-    static let peekHpexpire: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        try peekExpire("hpexpire", .milliseconds, true, keyspace, request, &context, &reply)
-    }
-
-    static let peekHexpireat: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        try peekExpire("hexpireat", .seconds, false, keyspace, request, &context, &reply)
-    }
-
-    static let peekHpexpireat: PeekBody = {
-        keyspace, request, context, reply throws(CommandError) in
-        try peekExpire("hpexpireat", .milliseconds, false, keyspace, request, &context, &reply)
-    }
+    static let peekHexpire = peekExpire("hexpire", .seconds, isRelative: true)
+    static let peekHpexpire = peekExpire("hpexpire", .milliseconds, isRelative: true)
+    static let peekHexpireat = peekExpire("hexpireat", .seconds, isRelative: false)
+    static let peekHpexpireat = peekExpire("hpexpireat", .milliseconds, isRelative: false)
 
     /// Only fields that aren't there, or that the condition leaves alone whatever the entry's stamp.
-    private static func peekExpire(
-        _ name: String, _ unit: Expiration.Unit, _ isRelative: Bool,
-        _ keyspace: borrowing Keyspace, _ request: borrowing Request,
-        _ context: inout ExecutionContext, _ reply: inout ReplyWriter
-    ) throws(CommandError) -> Bool {
-        let place = try context.locateHash(of: request, in: keyspace)
-        let deadline = try ElementExpiration.deadline(
-            request[2], unit, isRelative: isRelative, command: name, now: context.present)
-        let options = try ElementExpireOptions(parsing: request)
-        var answers: [Int] = []
-        for index in options.elements.indices {
-            guard place.isPresent,
-                let current = context.fieldDeadline(request[index], at: place, in: keyspace)
-            else {
-                answers.append(-2)
-                continue
+    private static func peekExpire(_ name: String, _ unit: Expiration.Unit, isRelative: Bool)
+        -> PeekBody
+    {
+        { keyspace, request, context, reply throws(CommandError) in
+            let place = try context.locateHash(of: request, in: keyspace)
+            let deadline = try ElementExpiration.deadline(
+                request[2], unit, isRelative: isRelative, command: name, now: context.present)
+            let options = try ElementExpireOptions(parsing: request)
+            var answers: [Int] = []
+            for index in options.elements.indices {
+                guard place.isPresent,
+                    let current = context.fieldDeadline(request[index], at: place, in: keyspace)
+                else {
+                    answers.append(-2)
+                    continue
+                }
+                let isAllowed =
+                    isRelative
+                    ? options.conditions.allowsSome(insteadOf: current)
+                    : options.conditions.allows(deadline, instead: current)
+                if isAllowed { return false }
+                answers.append(0)
             }
-            let isAllowed =
-                isRelative
-                ? options.conditions.allowsSome(insteadOf: current)
-                : options.conditions.allows(deadline, instead: current)
-            if isAllowed { return false }
-            answers.append(0)
-        }
-        reply.array(answers.count)
-        for answer in answers { reply.integer(answer) }
-        return true
-    }
-
-    static let hpersist: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        var place = try context.locateHash(of: request, in: keyspace)
-        let fields = try ElementList(parsing: request, at: 2)
-        reply.array(fields.count)
-        for index in fields.indices {
-            let deadline =
-                place.isPresent ? keyspace.fieldDeadline(request[index], at: place) : nil
-            if let deadline, deadline != Keyspace.noDeadline {
-                keyspace.setFieldDeadline(Keyspace.noDeadline, of: request[index], at: &place)
-                reply.integer(1)
-            } else {
-                reply.integer(deadline == nil ? -2 : -1)
-            }
+            reply.array(answers.count)
+            for answer in answers { reply.integer(answer) }
+            return true
         }
     }
 
