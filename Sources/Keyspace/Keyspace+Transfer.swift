@@ -77,8 +77,8 @@ extension Keyspace {
 
     /// Whether the result of ``encodeForTransfer(at:)`` holds a lock.
     package static func isLock(transferred bytes: [UInt8]) -> Bool {
-        let typeOffset = 20
-        return bytes.count > typeOffset && bytes[typeOffset] == ValueType.lock.rawValue
+        var reader = ByteReader(bytes)
+        return (try? TransferHeader(reading: &reader))?.type == .lock
     }
 
     /// Replaces the entry of `key`.
@@ -119,20 +119,13 @@ extension Keyspace {
         }
 
         var reader = ByteReader(bytes)
-        let clock = ClockShift(
-            milliseconds: shift, sourceTime: try reader.read(Int64.self, "time of a transfer"),
-            targetTime: now)
-        let use = KeyUse(word: try reader.read(UInt32.self, "use of a key"))
-        let deadline = try reader.read(Int64.self, "deadline")
-        let tag = try reader.read(UInt8.self, "type")
-        let isMarked = tag & SnapshotRecord.markBit != 0
-        guard let type = ValueType(rawValue: tag & ~SnapshotRecord.markBit),
-            !isMarked || type == .string
-        else { throw DecodingFailure(what: "type", offset: reader.offset - 1) }
+        let header = try TransferHeader(reading: &reader)
+        let (use, deadline, type) = (header.use, header.deadline, header.type)
+        let clock = ClockShift(milliseconds: shift, sourceTime: header.sourceTime, targetTime: now)
         let entry: Entry
         if type.isBytes {
             var mark: CacheMark?
-            if isMarked { mark = clock.convert(try CacheMark(reading: &reader)) }
+            if header.isMarked { mark = clock.convert(try CacheMark(reading: &reader)) }
             let byteCount = try reader.read(UInt32.self, "value")
             let range = try reader.skip(Int(byteCount), "value")
             let value = bytes.span.extracting(range)
@@ -143,7 +136,8 @@ extension Keyspace {
                 entry = makeString(key, converted.span, type, capacity: converted.count)
             } else {
                 entry = makeString(
-                    key, value, type, capacity: value.count + (isMarked ? CacheMark.byteCount : 0))
+                    key, value, type,
+                    capacity: value.count + (header.isMarked ? CacheMark.byteCount : 0))
             }
             entry.mark = mark
         } else {
@@ -242,5 +236,26 @@ extension Stream {
         if scheduledCount > 0 { sum += size(parts.value.schedule.value.entries) }
         for group in 0..<groupCount { sum += size(self[group: group].pendingEntries) }
         return sum
+    }
+}
+
+/// The fields in front of a transferred entry's mark and value.
+private struct TransferHeader {
+    let sourceTime: Int64
+    let use: KeyUse
+    let deadline: Int64
+    let type: ValueType
+    let isMarked: Bool
+
+    init(reading reader: inout ByteReader) throws(DecodingFailure) {
+        sourceTime = try reader.read(Int64.self, "time of a transfer")
+        use = KeyUse(word: try reader.read(UInt32.self, "use of a key"))
+        deadline = try reader.read(Int64.self, "deadline")
+        let tag = try reader.read(UInt8.self, "type")
+        isMarked = tag & SnapshotRecord.markBit != 0
+        guard let type = ValueType(rawValue: tag & ~SnapshotRecord.markBit),
+            !isMarked || type == .string
+        else { throw DecodingFailure(what: "type", offset: reader.offset - 1) }
+        self.type = type
     }
 }

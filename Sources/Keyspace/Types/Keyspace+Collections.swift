@@ -191,6 +191,11 @@ extension Keyspace {
     mutating func buryCutOff(of entry: Entry) {
         guard entry.collection.elements.hasCutOff, let cut = entry.collection.elements.takeCutOff()
         else { return }
+        bury(cutOff: cut)
+    }
+
+    /// Queues blocks of a collection to be freed incrementally.
+    mutating func bury(cutOff cut: consuming BlockTree) {
         bury(Entry.allocate(key: Span(), .list, boxing: SpreadCollection(cutOff: cut), era: era))
     }
 

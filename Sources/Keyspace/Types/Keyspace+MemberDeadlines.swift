@@ -60,14 +60,6 @@ extension Keyspace {
         buryCutOff(of: entry)
         return entry.collection.elements.count == 0
     }
-
-    /// Frees, a part at a time, the deadlines that were kept for a snapshot.
-    mutating func buryCutOffDeadlines(of entry: Entry) {
-        guard !entry.collection.deadlines.isEmpty,
-            let cut = entry.collection.deadlines.value.takeCutOff()
-        else { return }
-        bury(Entry.allocate(key: Span(), .list, boxing: SpreadCollection(cutOff: cut), era: era))
-    }
 }
 
 extension Entry {

@@ -409,7 +409,12 @@ extension Keyspace {
         case .stream: buryLooseParts(of: entry)
         case .list, .set, .sortedSet:
             buryCutOff(of: entry)
-            buryCutOffDeadlines(of: entry)
+            // Deadlines that were removed meanwhile have been kept for the snapshot too.
+            if !entry.collection.deadlines.isEmpty,
+                let cut = entry.collection.deadlines.value.takeCutOff()
+            {
+                bury(cutOff: cut)
+            }
         }
     }
 }
