@@ -14,8 +14,7 @@ struct EvictionSuspension {
         throws(BackupFailure)
     {
         self.caller = caller
-        for position in stride(from: 0, to: parameters.count - 1, by: 2) {
-            let (name, value) = (parameters[position], parameters[position + 1])
+        for (name, value) in parameters.namedValues {
             if name == "maxmemory-policy" {
                 changes.append((name, try caller.parameter(name), "noeviction"))
             }

@@ -52,11 +52,9 @@ package enum Restorer {
 
         /// The backup's `min-replicas-to-write`, which a smaller cluster may never meet.
         package var minReplicaCount: Int {
-            let texts = summary.header.parameters
-            let position = stride(from: 0, to: texts.count - 1, by: 2).first {
-                texts[$0] == ParameterTable.minReplicasKey
-            }
-            return position.flatMap { Int(texts[$0 + 1]) } ?? 0
+            summary.header.parameters.value(named: ParameterTable.minReplicasKey).flatMap {
+                Int($0)
+            } ?? 0
         }
     }
 
@@ -337,14 +335,13 @@ package enum Restorer {
         _ parameters: [String], _ caller: ClusterCaller, where isWanted: (String) -> Bool
     ) throws(BackupFailure) -> [String] {
         var refused: [String] = []
-        for position in stride(from: 0, to: parameters.count - 1, by: 2)
-        where ![DatabaseID.kindSetting, BackupCommands.userParameter, SpreadRules.parameter]
-            .contains(parameters[position])
-            && isWanted(parameters[position])
-        {
-            guard let name = ParameterTable.nameToRestore(parameters[position]) else { continue }
+        let excluded = [
+            DatabaseID.kindSetting, BackupCommands.userParameter, SpreadRules.parameter,
+        ]
+        for (key, value) in parameters.namedValues where !excluded.contains(key) && isWanted(key) {
+            guard let name = ParameterTable.nameToRestore(key) else { continue }
             let reply = try caller.ask(
-                ["CONFIG", "SET", name, parameters[position + 1]].map { Array($0.utf8) },
+                ["CONFIG", "SET", name, value].map { Array($0.utf8) },
                 slot: SlotID(0))
             if case .error(let error) = reply { refused.append("\(name): \(error)") }
         }
@@ -356,15 +353,9 @@ package enum Restorer {
         throws(BackupFailure) -> [String]
     {
         let name = ParameterTable.staleUsers.name
-        guard
-            let position = stride(from: 0, to: parameters.count - 1, by: 2).first(where: {
-                parameters[$0] == name
-            })
-        else { return [] }
+        guard let value = parameters.value(named: name) else { return [] }
         var (accepted, refused) = ([String](), [String]())
-        for (user, bound) in ((try? StalenessRules(parameters[position + 1])) ?? StalenessRules())
-            .bounds
-        {
+        for (user, bound) in ((try? StalenessRules(value)) ?? StalenessRules()).bounds {
             let rules = accepted + ["\(user) \(bound)"]
             let errors = try setParameters([name, rules.joined(separator: " ")], caller) { _ in true
             }

@@ -242,9 +242,6 @@ package struct SpreadEditor {
 extension SpreadRules {
     /// `parameters` are names and values in turn, as in a backup.
     init(among parameters: [String]) {
-        let place = stride(from: 0, to: parameters.count - 1, by: 2).first {
-            parameters[$0] == Self.parameter
-        }
-        self = place.flatMap { Self(text: parameters[$0 + 1]) } ?? Self()
+        self = parameters.value(named: Self.parameter).flatMap { Self(text: $0) } ?? Self()
     }
 }

@@ -30,9 +30,8 @@ package enum UserRestorer {
             try caller.ask([Array("ACL".utf8), Array(subcommand.utf8)] + words, slot: SlotID(0))
         }
         var outcome = Outcome()
-        for position in stride(from: 0, to: parameters.count - 1, by: 2)
-        where parameters[position] == BackupCommands.userParameter {
-            guard let words = [UInt8](hexadecimalDigits: parameters[position + 1].utf8)?.sizedWords,
+        for (key, value) in parameters.namedValues where key == BackupCommands.userParameter {
+            guard let words = [UInt8](hexadecimalDigits: value.utf8)?.sizedWords,
                 let name = words.first.map(UserName.init)
             else { throw .damaged("in a user") }
             if name == .standard || own?.utf8.elementsEqual(name.bytes) == true {

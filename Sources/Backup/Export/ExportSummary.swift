@@ -40,13 +40,12 @@ package struct ExportSummary: Sendable {
     /// Records what the source holds besides keys.
     mutating func record(_ source: BackupSummary) {
         (libraryCount, scriptCount) = (source.libraryCount, source.scripts.count)
-        let texts = source.header.parameters
-        for position in stride(from: 0, to: texts.count - 1, by: 2) {
-            if texts[position] == BackupCommands.userParameter {
-                let words = [UInt8](hexadecimalDigits: texts[position + 1].utf8)?.sizedWords
+        for (name, value) in source.header.parameters.namedValues {
+            if name == BackupCommands.userParameter {
+                let words = [UInt8](hexadecimalDigits: value.utf8)?.sizedWords
                 users.append(UserName(words?.first ?? []))
-            } else if texts[position] != DatabaseID.kindSetting {
-                parameters.append(ParameterTable.nameToRestore(texts[position]) ?? texts[position])
+            } else if name != DatabaseID.kindSetting {
+                parameters.append(ParameterTable.nameToRestore(name) ?? name)
             }
         }
     }
