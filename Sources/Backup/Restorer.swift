@@ -8,9 +8,6 @@ import Topology
 
 /// Restores a backup: writes every key to a cluster, as clients write.
 package enum Restorer {
-    /// Bytes between two progress reports, each of which reads the clock.
-    private static let reportByteCount = 4 << 10
-
     /// A shard's clock can trail by a few seconds after an election, which is worth waiting for.
     private static let clockWaitMilliseconds: Int64 = 10_000
 
@@ -75,50 +72,11 @@ package enum Restorer {
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
         var selection = options.selection
-        var checked = try selection.survey(input)
-        guard selection.isEverything || checked.keyCount > 0 else {
-            throw .refused(
-                "nothing was restored: --db and --match select no key of the backup. --verify lists its databases"
-            )
-        }
-        var refused: [String] = []
-        if options.isSharded {
-            if let (index, _) = selection.indexedPrefixes.first {
-                throw .refused(
-                    "nothing was restored: the sharded keyspace can't have the backup's search index \(quoted(key: index)). "
-                        + "Select keys without indexes by --match 'PREFIX*'")
-            }
-            try DatabaseZero.checkMerge(of: checked, in: input, selection)
-            if !options.isKeysOnly { refused = checked.moveEvictionRuleOfDatabaseZero() }
-        }
+        var (checked, refused) = try survey(input, &selection, options)
         let caller = try ClusterCaller(access, keepsExisting: options.existing == .keep)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
-        if let reason = checked.objection(
-            toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: options.isSharded)
-        {
-            throw .refused(reason)
-        }
-        for (index, prefix) in selection.indexedPrefixes {
-            guard let rule = caller.spreadRules.prefix(overlapping: prefix.span) else { continue }
-            throw .refused(
-                "nothing was restored: the backup's search index \(quoted(key: index)) can't cover spread keys. "
-                    + "Run martlet spread --remove '\(rule)' first, or select keys without indexes by --match 'PREFIX*'"
-            )
-        }
-        let (hadKeys, now) = try check(caller, against: checked, existing: options.existing)
-        if caller.keepsExisting {
-            try checkConditionalWrites(caller, for: "--keep-existing")
-        } else if selection.hasNumberedStreams {
-            // Both came with the same feature version.
-            try checkConditionalWrites(caller, for: "a sharded stream in a numbered database")
-        }
-        if checked.rows.hasCollections {
-            try caller.checkCollections(else: "nothing was restored: the backup")
-        }
-        if checked.rows.hasDocuments {
-            try caller.checkDocuments(else: "nothing was restored: the backup")
-        }
+        let (hadKeys, now) = try checkTarget(caller, facts, for: checked, selection, options)
         willBegin(checked)
         // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
         let dropsTokens = caller.keepsExisting || hadKeys || facts.id == checked.header.clusterID
@@ -133,16 +91,8 @@ package enum Restorer {
             try restoreScripts(of: checked, caller, replaces: options.existing == .replace)
         }
         let prefixes = SpreadRules(among: checked.header.parameters).goal
-        if !prefixes.isEmpty, prefixes != caller.spreadRules.prefixes, !options.isSharded {
-            if hadKeys || caller.spreadRules.isActive {
-                refused.append(
-                    "\(SpreadRules.parameter): a cluster with keys or rules keeps its own")
-            } else {
-                do { try SpreadEditor(caller).change(adding: prefixes) } catch {
-                    guard case .refused(let reason) = error else { throw error }
-                    refused.append("\(SpreadRules.parameter): \(reason)")
-                }
-            }
+        if !options.isSharded {
+            refused += try restoreSpreadRules(prefixes, caller, hadKeys: hadKeys)
         }
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
         let isLate = { (name: String) in
@@ -171,60 +121,10 @@ package enum Restorer {
         let ttlExtension =
             options.extendsTTLs
             ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
-        var consequence =
-            caller.keepsExisting
-            ? "Fix the cause, and run the same command again." : KeyWriter.consequence
-        if suspension.enforcesQuota {
-            consequence +=
-                " This cluster's spread rules divide the backup's quota of database 0. If the keys exceed it, "
-                + "remove the rules with martlet spread --remove, or restore keys without parameters by --match '*'."
-        }
-        var reportedByteCount = 0
-        func target(of database: DatabaseID) -> DatabaseID {
-            options.isSharded && database == .whole(0) ? .sharded : database
-        }
-        func write(_ piece: SnapshotPieces.Piece, of database: DatabaseID) throws(BackupFailure) {
-            guard !options.isKeysOnly || selection.contains(piece, in: database),
-                !checked.tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
-            else { return }
-            try writer.write(
-                piece, from: database, to: target(of: database), dropsTokens: dropsTokens)
-            guard writer.progress.byteCount - reportedByteCount >= reportByteCount else { return }
-            reportedByteCount = writer.progress.byteCount
-            report(writer.progress)
-        }
-        var claimed: [(SnapshotPieces.Piece, DatabaseID)] = []
-        var replaced: [String] = []
-        try explaining("The restore is not complete. \(consequence)") { () throws(BackupFailure) in
-            for pass in Pass.all(
-                claimingStreams: caller.keepsExisting && selection.hasShardedStreams)
-            {
-                _ = try BackupContents.read(input, extending: ttlExtension) {
-                    piece, database throws(BackupFailure) in
-                    guard pass.takes(piece) else { return }
-                    guard pass == .streamNames else { return try write(piece, of: database) }
-                    guard selection.contains(piece, in: database) else { return }
-                    if try writer.claim(stream: piece, in: target(of: database)) {
-                        claimed.append((piece, target(of: database)))
-                    } else {
-                        selection.remove(stream: piece, in: database)
-                    }
-                }
-                try caller.waitForAll()
-                for (piece, database) in claimed where pass == .partitions {
-                    if try !writer.isIntact(stream: piece, in: database) {
-                        replaced.append(quoted(key: piece.key))
-                    }
-                }
-            }
-        }
-        guard replaced.isEmpty else {
-            throw .unavailable(
-                "clients deleted or recreated these sharded streams before their entries were restored: "
-                    + replaced.joined(separator: ", ")
-                    + ". All other keys are restored. Stop those clients, save and delete the streams, and run the command again"
-            )
-        }
+        var keys = KeyRestorer(
+            caller: caller, writer: writer, options: options, selection: selection,
+            tooLarge: checked.tooLarge, dropsTokens: dropsTokens, report: report)
+        try keys.run(input, extending: ttlExtension, enforcesQuota: suspension.enforcesQuota)
         let evicted = try caller.evictedKeyCounts().reduce(0) {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
@@ -242,25 +142,77 @@ package enum Restorer {
             skipped: caller.skipped, skippedLockCount: dropsTokens ? checked.lockCount : 0)
     }
 
-    /// The keys that one reading of the backup writes.
-    private enum Pass {
-        case everything, streamNames, partitions, otherKeys
-
-        /// Partitions are useless if their stream's name is taken, so the names go first. A stream is incomplete
-        /// until its partitions follow, so they precede the other keys.
-        static func all(claimingStreams: Bool) -> [Pass] {
-            claimingStreams ? [.streamNames, .partitions, .otherKeys] : [.everything]
+    /// Verifies the whole file, and applies the options to its summary. Also returns the parameters that they exclude.
+    private static func survey(
+        _ input: BackupInput, _ selection: inout KeySelection, _ options: Options
+    ) throws(BackupFailure) -> (BackupSummary, refused: [String]) {
+        var checked = try selection.survey(input)
+        guard selection.isEverything || checked.keyCount > 0 else {
+            throw .refused(
+                "nothing was restored: --db and --match select no key of the backup. --verify lists its databases"
+            )
         }
-
-        func takes(_ piece: SnapshotPieces.Piece) -> Bool {
-            switch self {
-            case .everything: true
-            case .streamNames: KeySelection.isStreamName(piece)
-            case .partitions:
-                KeySelection.stream(of: piece) != nil && !KeySelection.isStreamName(piece)
-            case .otherKeys: KeySelection.stream(of: piece) == nil
+        var refused: [String] = []
+        if options.isSharded {
+            if let (index, _) = selection.indexedPrefixes.first {
+                throw .refused(
+                    "nothing was restored: the sharded keyspace can't have the backup's search index \(quoted(key: index)). "
+                        + "Select keys without indexes by --match 'PREFIX*'")
             }
+            try DatabaseZero.checkMerge(of: checked, in: input, selection)
+            if !options.isKeysOnly { refused = checked.moveEvictionRuleOfDatabaseZero() }
         }
+        return (checked, refused)
+    }
+
+    /// Fails if the cluster can't take the backup. Changes nothing.
+    ///
+    /// - Returns: Whether the cluster has keys, and its time.
+    private static func checkTarget(
+        _ caller: ClusterCaller, _ facts: ClusterCaller.ClusterFacts, for backup: BackupSummary,
+        _ selection: KeySelection, _ options: Options
+    ) throws(BackupFailure) -> (hasKeys: Bool, time: Int64) {
+        if let reason = backup.objection(
+            toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: options.isSharded)
+        {
+            throw .refused(reason)
+        }
+        for (index, prefix) in selection.indexedPrefixes {
+            guard let rule = caller.spreadRules.prefix(overlapping: prefix.span) else { continue }
+            throw .refused(
+                "nothing was restored: the backup's search index \(quoted(key: index)) can't cover spread keys. "
+                    + "Run martlet spread --remove '\(rule)' first, or select keys without indexes by --match 'PREFIX*'"
+            )
+        }
+        let state = try check(caller, against: backup, existing: options.existing)
+        if caller.keepsExisting {
+            try checkConditionalWrites(caller, for: "--keep-existing")
+        } else if selection.hasNumberedStreams {
+            // Both came with the same feature version.
+            try checkConditionalWrites(caller, for: "a sharded stream in a numbered database")
+        }
+        if backup.rows.hasCollections {
+            try caller.checkCollections(else: "nothing was restored: the backup")
+        }
+        if backup.rows.hasDocuments {
+            try caller.checkDocuments(else: "nothing was restored: the backup")
+        }
+        return state
+    }
+
+    /// Gives the backup's spread rules to a cluster without keys or rules. Returns the reason if that is refused.
+    private static func restoreSpreadRules(
+        _ prefixes: [String], _ caller: ClusterCaller, hadKeys: Bool
+    ) throws(BackupFailure) -> [String] {
+        guard !prefixes.isEmpty, prefixes != caller.spreadRules.prefixes else { return [] }
+        if hadKeys || caller.spreadRules.isActive {
+            return ["\(SpreadRules.parameter): a cluster with keys or rules keeps its own"]
+        }
+        do { try SpreadEditor(caller).change(adding: prefixes) } catch {
+            guard case .refused(let reason) = error else { throw error }
+            return ["\(SpreadRules.parameter): \(reason)"]
+        }
+        return []
     }
 
     /// Sends each shard a part that follows no other, which changes nothing.
