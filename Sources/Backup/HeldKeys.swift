@@ -47,11 +47,7 @@ struct HeldKeys {
 extension [UInt64] {
     /// Looks for a number among sorted ones.
     func containsSorted(_ number: UInt64) -> Bool {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self[middle] < number { low = middle + 1 } else { high = middle }
-        }
-        return low < count && self[low] == number
+        let index = partitionPoint { $0 < number }
+        return index < count && self[index] == number
     }
 }

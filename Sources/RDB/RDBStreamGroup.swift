@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Primitives
 
 /// A group of an ``RDBStream``.
 ///
@@ -81,16 +82,12 @@ struct RDBStreamGroup {
 
     /// The index of a pending entry; each is named exactly once, by a consumer or as given back.
     private mutating func assign(_ id: StreamID) throws(CommandError) -> Int {
-        var (low, high) = (0, pending.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if pending[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        guard low < pending.count, pending[low].id == id, !pending[low].isAssigned else {
+        let index = pending.partitionPoint { $0.id < id }
+        guard index < pending.count, pending[index].id == id, !pending[index].isAssigned else {
             throw .badFormat
         }
-        pending[low].isAssigned = true
-        return low
+        pending[index].isAssigned = true
+        return index
     }
 
     private static func time(_ number: Int64) throws(CommandError) -> Int64 {

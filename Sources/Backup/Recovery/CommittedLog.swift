@@ -101,12 +101,7 @@ struct CommittedLog {
 
     /// The first page that ends at `index` or later.
     private func position(of index: LogIndex) -> Int {
-        var (low, high) = (0, pages.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if pages[middle].page.last < index { low = middle + 1 } else { high = middle }
-        }
-        return low
+        pages.partitionPoint { $0.page.last < index }
     }
 
     /// The highest committed index of each term.

@@ -259,12 +259,7 @@ struct PartitionCommand: Sendable {
         return askAbout(5..<end, request) { replies in
             /// Where the ID is in the request.
             func place(of id: StreamID) -> Int {
-                var (low, high) = (0, order.count - 1)
-                while low < high {
-                    let middle = (low + high) / 2
-                    if order[middle].id < id { low = middle + 1 } else { high = middle }
-                }
-                return order[low].place
+                order[min(order.partitionPoint { $0.id < id }, order.count - 1)].place
             }
             let entries = replies.flatMap { $0.elements ?? [] }
                 .map { (place: place(of: $0.streamID ?? .smallest), entry: $0) }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The fields of a hash that have a deadline, the earliest first; fields of one deadline in the order
 /// of their names, byte by byte.
 ///
@@ -40,25 +42,12 @@ struct FieldDeadlines {
     /// The earliest that is later than `time`.
     func earliest(after time: Int64) -> Int64? {
         guard let latest, latest > time else { return nil }
-        var (low, high) = (0, chunks.count - 1)
-        while low < high {
-            let middle = (low + high) / 2
-            if let last = chunks[middle].last, last.deadline > time {
-                high = middle
-            } else {
-                low = middle + 1
-            }
-        }
-        return chunks[low][Self.count(through: time, of: chunks[low])].deadline
+        let chunk = chunks[chunks.partitionPoint { $0[$0.count - 1].deadline <= time }]
+        return chunk[Self.count(through: time, of: chunk)].deadline
     }
 
     private static func count(through time: Int64, of chunk: [Item]) -> Int {
-        var (low, high) = (0, chunk.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if chunk[middle].deadline <= time { low = middle + 1 } else { high = middle }
-        }
-        return low
+        chunk.partitionPoint { $0.deadline <= time }
     }
 
     // MARK: Changes
@@ -111,25 +100,11 @@ struct FieldDeadlines {
 
     /// The first chunk that doesn't end before `item`.
     private func chunk(of item: Item) -> Int {
-        var (low, high) = (0, chunks.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if let last = chunks[middle].last, Self.precedes(last, item) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low
+        chunks.partitionPoint { Self.precedes($0[$0.count - 1], item) }
     }
 
     private static func place(of item: Item, in chunk: [Item]) -> Int {
-        var (low, high) = (0, chunk.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if precedes(chunk[middle], item) { low = middle + 1 } else { high = middle }
-        }
-        return low
+        chunk.partitionPoint { precedes($0, item) }
     }
 
     private static func precedes(_ left: Item, _ right: Item) -> Bool {

@@ -86,12 +86,7 @@ package struct LoadTally: Equatable, Sendable {
     }
 
     private func position(of name: Name) -> Int {
-        var (low, high) = (0, entries.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].name < name { low = middle + 1 } else { high = middle }
-        }
-        return low
+        entries.partitionPoint { $0.name < name }
     }
 
     // MARK: Wire format
