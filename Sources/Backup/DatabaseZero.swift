@@ -7,10 +7,8 @@ package enum DatabaseZero {
     /// - Parameter parameters: Names and values in turn.
     /// - Returns: `nil` where an earlier version of Martlet has not told.
     package static func kind(in parameters: [String]) -> DatabaseID? {
-        guard let place = parameters.firstIndex(of: DatabaseID.kindSetting),
-            place.isMultiple(of: 2), place + 1 < parameters.count
-        else { return nil }
-        return [.sharded, .whole(0)].first { $0.kindName == parameters[place + 1] }
+        let name = parameters.value(named: DatabaseID.kindSetting)
+        return [.sharded, .whole(0)].first { $0.kindName == name }
     }
 
     /// The quota of database 0 in a value of `maxmemory-databases`, if its policy evicts.

@@ -20,8 +20,6 @@ final class OutgoingLink {
     /// Its name may become known later.
     var peer: PeerLink
     let kind: LinkKind
-    /// Frames that were not sent because the link was down or its queue full.
-    private(set) var dropCount = 0
     /// The highest that both ends can apply, by the last handshake.
     private(set) var applyLevel = ApplyLevel.first
 
@@ -68,10 +66,7 @@ final class OutgoingLink {
         let isTooMuch =
             kind == .consensus && queue.byteCount > 0
             && queue.byteCount + frame.body.count > LinkLimits.queueByteCount
-        guard isUp, !isTooMuch else {
-            dropCount += 1
-            return
-        }
+        guard isUp, !isTooMuch else { return }
         queue.append(frame)
         list()
     }

@@ -26,9 +26,10 @@ enum CollectionCommands {
         }
     }
 
-    /// Answers `SREM` or `ZREM` if the key is absent.
-    static func peekRemoveMembers(of type: ValueType) -> PeekBody {
+    /// Answers `LREM`, `SREM` or `ZREM` if the key is absent. An invalid count of `LREM` is an error even then.
+    static func peekRemoval(from type: ValueType) -> PeekBody {
         { keyspace, request, context, reply throws(CommandError) in
+            if type == .list { _ = try request[2].integerArgument() }
             if try context.locate(request[1], of: type, in: keyspace).isPresent { return false }
             reply.integer(0)
             return true

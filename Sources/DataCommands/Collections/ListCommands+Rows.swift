@@ -143,7 +143,7 @@ extension ListCommands {
             since: "1.0.0", group: .list, complexity: "O(N) for N elements that are passed.",
             flags: [.write], keys: "RW delete",
             does: .write(.long, .namedKeys, .change("lrem", .list)),
-            body: .write(lrem, peek: peekLrem)),
+            body: .write(lrem, peek: CollectionCommands.peekRemoval(from: .list))),
         Command(
             "LSET key index element",
             "Replaces the element at an index of a list.",

@@ -112,14 +112,6 @@ enum ListCommands {
         reply.integer(keyspace.elements(at: place).count)
     }
 
-    /// Answers if the key is absent.
-    static let peekLrem: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        _ = try request[2].integerArgument()
-        if try context.locate(request[1], of: .list, in: keyspace).isPresent { return false }
-        reply.integer(0)
-        return true
-    }
-
     static let lrem: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let limit = try request[2].integerArgument()
         var place = try context.locate(request[1], of: .list, in: keyspace)

@@ -113,7 +113,7 @@ extension SetCommands {
             does: .write(.brief, .namedKeys, .change("srem", .set)),
             body: .write(
                 CollectionCommands.removeMembers(of: .set),
-                peek: CollectionCommands.peekRemoveMembers(of: .set))),
+                peek: CollectionCommands.peekRemoval(from: .set))),
         Command(
             "SSCAN key cursor [MATCH pattern] [COUNT count]",
             "Answers the next members of a walk through a set.",

@@ -222,7 +222,7 @@ extension SortedSetCommands {
             does: .write(.brief, .namedKeys, .change("zrem", .sortedSet)),
             body: .write(
                 CollectionCommands.removeMembers(of: .sortedSet),
-                peek: CollectionCommands.peekRemoveMembers(of: .sortedSet))),
+                peek: CollectionCommands.peekRemoval(from: .sortedSet))),
         Command(
             "ZREMRANGEBYLEX key min max",
             "Removes the members between two strings, where all have one score.",

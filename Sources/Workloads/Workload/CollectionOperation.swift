@@ -45,7 +45,6 @@ package enum CollectionOperation: Codable, Equatable, Sendable {
     }
 
     func arguments(names: [[UInt8]]) -> [[UInt8]] {
-        let words = { (text: String) in text.split(separator: " ").map { [UInt8]($0.utf8) } }
         let timeout = words(waitMilliseconds.map { "\(Double($0) / 1000)" } ?? "")
         let prefix = timeout.isEmpty ? "" : "B"
         let parts: [[[UInt8]]] =

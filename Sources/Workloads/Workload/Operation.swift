@@ -202,6 +202,9 @@ extension [UInt8] {
     package static func ascii(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
 }
 
+/// The words of a request, split at spaces.
+func words(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { [UInt8]($0.utf8) } }
+
 /// The outcomes of the operations of a run.
 package struct OperationCounts: Equatable, Sendable {
     /// Operations that got their reply.

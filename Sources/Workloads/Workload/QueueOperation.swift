@@ -55,10 +55,6 @@ package enum QueueOperation: Codable, Equatable, Sendable {
         case .deadLetters: words("XRANGE") + [name + .ascii(":dead")] + words("- +")
         }
     }
-
-    private func words(_ text: String) -> [[UInt8]] {
-        text.split(separator: " ").map { [UInt8]($0.utf8) }
-    }
 }
 
 /// What `STREAM.SET` sets of a work queue. One entry of each user may be under way at a time.

@@ -50,10 +50,6 @@ package enum ShardedOperation: Codable, Equatable, Sendable {
         case .delete: words("DEL") + [name]
         }
     }
-
-    private func words(_ text: String) -> [[UInt8]] {
-        text.split(separator: " ").map { [UInt8]($0.utf8) }
-    }
 }
 
 extension Partition {

@@ -78,10 +78,6 @@ package enum StreamOperation: Codable, Equatable, Sendable {
     private static func block(_ milliseconds: Int?) -> [[UInt8]] {
         milliseconds.map { [.ascii("BLOCK"), .ascii("\($0)")] } ?? []
     }
-
-    private func words(_ text: String) -> [[UInt8]] {
-        text.split(separator: " ").map { [UInt8]($0.utf8) }
-    }
 }
 
 /// Where a client reads on in a stream.
