@@ -379,13 +379,11 @@ package struct Balance {
                 guard after - nodes[taker].fullness() >= gap else { break }
                 let difference = after - nodes[taker].fullness(with: half)
                 guard difference >= gap, mayTake(shard, taker),
-                    staysInSet(shard, from: node, to: taker)
-                        || acrossSets && sets.areTogether(shards[shard].holders),
-                    neighbourCount(of: taker, in: shard, without: node)
-                        <= neighbourCount(of: node, in: shard, without: node)
+                    sets.allowsMove(
+                        from: node, to: taker, holders: shards[shard].holders,
+                        acrossSets: acrossSets)
                 else { continue }
                 // Of equal moves, that of a shard which has had none: it can begin beside the others.
-
                 let gain = difference * half * (shards[shard].isMoving ? 0.999 : 1)
                 if gain > best?.gain ?? 0, mayGive(shard, node) { best = (shard, taker, gain) }
                 break
@@ -411,10 +409,6 @@ package struct Balance {
                 <= nodes[node].roomByteCount
     }
 
-    private func staysInSet(_ shard: Int, from leaving: Int?, to node: Int) -> Bool {
-        sets.allows(node, beside: shards[shard].holders.lazy.filter { $0 != leaving })
-    }
-
     /// How many copies of the shard lie in the zone of `node`, besides the one that leaves.
     private func neighbourCount(of node: Int, in shard: Int, without leaving: Int?) -> Int {
         shards[shard].holders.count { $0 != leaving && nodes[$0].zone == nodes[node].zone }
@@ -428,7 +422,8 @@ package struct Balance {
                 nodes[node].weight == 0 ? 1 : 0,
                 neighbourCount(of: node, in: shard, without: leaving),
                 nodes[node].presence == .slow ? 1 : 0,
-                staysInSet(shard, from: leaving, to: node) ? 0 : 1,
+                sets.allows(node, beside: shards[shard].holders.lazy.filter { $0 != leaving })
+                    ? 0 : 1,
                 nodes[node].fullness(with: shards[shard].cost / 2)
             )
         }

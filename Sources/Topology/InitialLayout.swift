@@ -83,14 +83,11 @@ struct InitialLayout {
         var hasMoved = false
         for shard in homes.indices {
             for (place, giver) in homes[shard].enumerated() where weights[giver] > 0 {
-                let others = homes[shard].filter { $0 != giver }
-                let neighbourCount = others.count { zones[$0] == zones[giver] }
                 let takers = loads.indices.filter { node in
                     weights[node] > 0 && fullness(node, with: 0.5) < fullness(giver, with: -0.5)
-                        && !others.contains(node)
-                        && (sets.allows(node, beside: others)
-                            || acrossSets && sets.areTogether(homes[shard]))
-                        && others.count { zones[$0] == zones[node] } <= neighbourCount
+                        && !homes[shard].contains(node)
+                        && sets.allowsMove(
+                            from: giver, to: node, holders: homes[shard], acrossSets: acrossSets)
                 }
                 let best = takers.min { fullness($0, with: 0.5) < fullness($1, with: 0.5) }
                 guard let best else { continue }

@@ -45,9 +45,17 @@ struct ReplicaSets {
         return holders.allSatisfy { setOfNode[$0] ?? set == set }
     }
 
-    /// Whether these nodes belong to one set at most.
-    func areTogether(_ holders: [Int]) -> Bool {
-        holders.allSatisfy { allows($0, beside: holders) }
+    /// Whether a replica may move only to even out the load: the shard must stay within one set, and in as many zones.
+    ///
+    /// With `acrossSets`, one replica may leave the set that holds all of the shard.
+    func allowsMove(from giver: Int, to taker: Int, holders: [Int], acrossSets: Bool) -> Bool {
+        let others = holders.lazy.filter { $0 != giver }
+        guard
+            allows(taker, beside: others)
+                || acrossSets && holders.allSatisfy({ allows($0, beside: holders) })
+        else { return false }
+        return others.count { zones[$0] == zones[taker] }
+            <= others.count { zones[$0] == zones[giver] }
     }
 
     /// The distinct groups, the most frequent first.
