@@ -80,75 +80,68 @@ package enum HomeMessage: Equatable, Sendable {
         case reportsWanted = 51
     }
 
+    private var kind: Kind {
+        switch self {
+        case .gossip: .gossip
+        case .register: .register
+        case .transferLeadership: .transferLeadership
+        case .reports: .reports
+        case .quarantined: .quarantined
+        case .currentReplica: .currentReplica
+        case .propose: .propose
+        case .removed: .removed
+        case .running: .running
+        case .question: .question
+        case .answer: .answer
+        case .condition: .condition
+        case .activity: .activity
+        case .goOn: .goOn
+        case .logEnds: .logEnds
+        case .hasChange: .hasChange
+        case .loopPorts: .loopPorts
+        case .masterHeartbeat: .masterHeartbeat
+        case .labels: .labels
+        case .distances: .distances
+        case .sameReports: .sameReports
+        case .reportsWanted: .reportsWanted
+        }
+    }
+
     /// `level`: the highest that the receiver and this node both know.
     package func encode(for level: UInt16 = ApplyLevel.newest) -> [UInt8] {
-        var bytes: [UInt8] = []
+        var bytes = [kind.rawValue]
         switch self {
-        case .gossip(let packet):
-            bytes.append(Kind.gossip.rawValue)
-            bytes += packet
+        case .gossip(let packet): bytes += packet
         case .register(let node, let addresses):
-            bytes.append(Kind.register.rawValue)
             bytes.append(littleEndian: node.rawValue)
             addresses.encode(into: &bytes)
         case .transferLeadership(let group, let node):
-            bytes.append(Kind.transferLeadership.rawValue)
             bytes.append(littleEndian: group.rawValue)
             bytes.append(littleEndian: node.rawValue)
-        case .reports(let reports):
-            bytes.append(Kind.reports.rawValue)
-            bytes.append(littleEndian: UInt32(reports.count))
-            for report in reports { report.encode(into: &bytes) }
-            if level >= ApplyLevel.negotiated {
-                for report in reports { bytes.append(littleEndian: report.level) }
-            }
-            if level >= ApplyLevel.growth {
-                for report in reports { report.encodeLoad(into: &bytes) }
-            }
-            if level >= ApplyLevel.splits, reports.contains(where: { $0.halves != nil }) {
-                for report in reports { report.encodeHalves(into: &bytes) }
-            }
+        case .reports(let reports): Self.encode(reports, for: level, into: &bytes)
         case .quarantined(let replicas):
-            bytes.append(Kind.quarantined.rawValue)
             bytes.append(littleEndian: UInt32(replicas.count))
             for replica in replicas { replica.encode(into: &bytes) }
         case .currentReplica(let group, let replica, let configuration):
-            bytes.append(Kind.currentReplica.rawValue)
             bytes.append(littleEndian: group.rawValue)
             bytes.append(littleEndian: replica.rawValue)
             configuration.encode(into: &bytes)
-        case .propose(let command):
-            bytes.append(Kind.propose.rawValue)
-            bytes += command.encode()
-        case .removed: bytes.append(Kind.removed.rawValue)
-        case .sameReports(let checksum):
-            bytes.append(Kind.sameReports.rawValue)
-            bytes.append(littleEndian: checksum)
-        case .reportsWanted: bytes.append(Kind.reportsWanted.rawValue)
-        case .masterHeartbeat: bytes.append(Kind.masterHeartbeat.rawValue)
-        case .labels(let labels):
-            bytes.append(Kind.labels.rawValue)
-            labels.encode(into: &bytes)
+        case .propose(let command): bytes += command.encode()
+        case .removed, .reportsWanted, .masterHeartbeat: break
+        case .sameReports(let checksum): bytes.append(littleEndian: checksum)
+        case .labels(let labels): labels.encode(into: &bytes)
         case .distances(let roundTrips):
-            bytes.append(Kind.distances.rawValue)
             bytes.append(littleEndian: UInt32(roundTrips.count))
             for (node, milliseconds) in roundTrips {
                 bytes.append(littleEndian: node.rawValue)
                 bytes.append(littleEndian: UInt16(clamping: milliseconds))
             }
-        case .running(let start):
-            bytes.append(Kind.running.rawValue)
-            start.encode(into: &bytes)
-        case .question(let number):
-            bytes.append(Kind.question.rawValue)
-            bytes.append(littleEndian: number)
-        case .answer(let number):
-            bytes.append(Kind.answer.rawValue)
+        case .running(let start): start.encode(into: &bytes)
+        case .question(let number), .answer(let number):
             bytes.append(littleEndian: number)
         case .condition(
             let delays, let isSlow, let memory, let isLagging, let progress, let refused, let isCopy
         ):
-            bytes.append(Kind.condition.rawValue)
             bytes.append(isSlow ? 1 : 0)
             bytes.append(memory?.isScarce == true ? 1 : 0)
             let all = delays + Self.encode(memory, of: delays.last?.node)
@@ -168,22 +161,16 @@ package enum HomeMessage: Equatable, Sendable {
             progress?.encode(into: &bytes)
             if !refused.isEmpty { bytes.append(littleEndian: UInt32(refused.count)) }
             for node in refused { bytes.append(littleEndian: node.rawValue) }
-        case .activity(let activity):
-            bytes.append(Kind.activity.rawValue)
-            activity.encode(for: level, into: &bytes)
+        case .activity(let activity): activity.encode(for: level, into: &bytes)
         case .goOn(let lost):
-            bytes.append(Kind.goOn.rawValue)
             bytes.append(littleEndian: UInt16(lost.count))
             for node in lost { bytes.append(littleEndian: node.rawValue) }
         case .logEnds(let ends):
-            bytes.append(Kind.logEnds.rawValue)
             bytes.append(littleEndian: UInt32(ends.count))
             for end in ends { end.encode(into: &bytes) }
-        case .hasChange(let mark):
-            bytes.append(Kind.hasChange.rawValue)
-            mark.encode(into: &bytes)
+        case .hasChange(let mark): mark.encode(into: &bytes)
         case .loopPorts(let ports):
-            bytes += [Kind.loopPorts.rawValue, UInt8(ports.count)]
+            bytes.append(UInt8(ports.count))
             for port in ports { bytes.append(littleEndian: port) }
         }
         return bytes
@@ -196,8 +183,7 @@ package enum HomeMessage: Equatable, Sendable {
         }
         switch kind {
         case .gossip:
-            let packet = try reader.readBytes(reader.remainingByteCount, "gossip")
-            self = .gossip(packet)
+            self = .gossip(try reader.readBytes(reader.remainingByteCount, "gossip"))
         case .register:
             let node = NodeID(try reader.read(UInt64.self, "node"))
             self = .register(node, try AdvertisedAddresses(reading: &reader))
@@ -205,29 +191,11 @@ package enum HomeMessage: Equatable, Sendable {
             let group = GroupID(try reader.read(UInt32.self, "group"))
             self = .transferLeadership(
                 group, to: NodeID(try reader.read(UInt64.self, "new leader")))
-        case .reports:
-            var reports: [GroupStatus] = []
-            for _ in 0..<(try reader.read(UInt32.self, "reports")) {
-                reports.append(try GroupStatus(reading: &reader))
-            }
-            if !reader.isAtEnd {
-                for index in reports.indices {
-                    reports[index].level = try reader.read(UInt16.self, "apply level")
-                }
-            }
-            if !reader.isAtEnd {
-                for index in reports.indices { try reports[index].readLoad(&reader) }
-            }
-            if !reader.isAtEnd {
-                for index in reports.indices { try reports[index].readHalves(&reader) }
-            }
-            self = .reports(reports)
+        case .reports: self = .reports(try Self.readReports(&reader))
         case .quarantined:
-            var replicas: [QuarantinedReplica] = []
-            for _ in 0..<(try reader.read(UInt32.self, "quarantined replicas")) {
-                replicas.append(try QuarantinedReplica(reading: &reader))
-            }
-            self = .quarantined(replicas)
+            self = .quarantined(
+                try reader.readList(
+                    UInt32.self, "quarantined replicas", of: QuarantinedReplica.init(reading:)))
         case .currentReplica:
             let group = GroupID(try reader.read(UInt32.self, "group"))
             let replica = ReplicaID(try reader.read(UInt64.self, "replica"))
@@ -250,30 +218,7 @@ package enum HomeMessage: Equatable, Sendable {
         case .running: self = .running(try ProcessStart(reading: &reader))
         case .question: self = .question(try reader.read(UInt64.self, "number"))
         case .answer: self = .answer(try reader.read(UInt64.self, "number"))
-        case .condition:
-            let isSlow = try reader.read(UInt8.self, "slowness") != 0
-            // All that earlier versions know of the memory.
-            _ = try reader.read(UInt8.self, "full memory")
-            var delays: [NodeDelay] = []
-            for _ in 0..<(try reader.read(UInt32.self, "delays")) {
-                let node = NodeID(try reader.read(UInt64.self, "node"))
-                let delay = Int(try reader.read(UInt32.self, "delay"))
-                delays.append(NodeDelay(node: node, milliseconds: delay))
-            }
-            var memory = Self.takeMemory(from: &delays)
-            if memory != nil, !reader.isAtEnd {
-                memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
-            }
-            let lag = reader.isAtEnd ? 0 : try reader.read(UInt8.self, "lag")
-            let progress = lag & 2 == 0 ? nil : try CatchUpProgress(reading: &reader)
-            let refusedCount = lag & 4 == 0 ? 0 : try reader.read(UInt32.self, "refused nodes")
-            var refused: [NodeID] = []
-            for _ in 0..<refusedCount {
-                refused.append(NodeID(try reader.read(UInt64.self, "refused node")))
-            }
-            self = .condition(
-                delays, isSlow: isSlow, memory: memory, isLagging: lag & 1 != 0,
-                progress: progress, refused: refused, isCopy: lag & 8 != 0)
+        case .condition: self = try Self.readCondition(&reader)
         case .hasChange: self = .hasChange(try ParameterChangeMark(reading: &reader))
         case .loopPorts:
             var ports: [UInt16] = []
@@ -289,16 +234,76 @@ package enum HomeMessage: Equatable, Sendable {
             }
             self = .goOn(without: lost)
         case .logEnds:
-            var ends: [LogEnd] = []
-            for _ in 0..<(try reader.read(UInt32.self, "ends of logs")) {
-                ends.append(try LogEnd(reading: &reader))
-            }
-            self = .logEnds(ends)
+            self = .logEnds(
+                try reader.readList(UInt32.self, "ends of logs", of: LogEnd.init(reading:)))
         }
         // A later release may say more.
     }
 
-    // MARK: Memory
+    // MARK: Leader reports
+
+    /// Each feature version appends its fields after those of all reports, where earlier releases stop reading.
+    private static func encode(
+        _ reports: [GroupStatus], for level: UInt16, into bytes: inout [UInt8]
+    ) {
+        bytes.append(littleEndian: UInt32(reports.count))
+        for report in reports { report.encode(into: &bytes) }
+        if level >= ApplyLevel.negotiated {
+            for report in reports { bytes.append(littleEndian: report.level) }
+        }
+        if level >= ApplyLevel.growth {
+            for report in reports { report.encodeLoad(into: &bytes) }
+        }
+        if level >= ApplyLevel.splits, reports.contains(where: { $0.halves != nil }) {
+            for report in reports { report.encodeHalves(into: &bytes) }
+        }
+    }
+
+    private static func readReports(_ reader: inout ByteReader) throws(DecodingFailure)
+        -> [GroupStatus]
+    {
+        var reports = try reader.readList(UInt32.self, "reports", of: GroupStatus.init(reading:))
+        if !reader.isAtEnd {
+            for index in reports.indices {
+                reports[index].level = try reader.read(UInt16.self, "apply level")
+            }
+        }
+        if !reader.isAtEnd {
+            for index in reports.indices { try reports[index].readLoad(&reader) }
+        }
+        if !reader.isAtEnd {
+            for index in reports.indices { try reports[index].readHalves(&reader) }
+        }
+        return reports
+    }
+
+    // MARK: Condition
+
+    private static func readCondition(_ reader: inout ByteReader) throws(DecodingFailure) -> Self {
+        let isSlow = try reader.read(UInt8.self, "slowness") != 0
+        // All that earlier versions know of the memory.
+        _ = try reader.read(UInt8.self, "full memory")
+        var delays: [NodeDelay] = []
+        for _ in 0..<(try reader.read(UInt32.self, "delays")) {
+            let node = NodeID(try reader.read(UInt64.self, "node"))
+            let delay = Int(try reader.read(UInt32.self, "delay"))
+            delays.append(NodeDelay(node: node, milliseconds: delay))
+        }
+        var memory = Self.takeMemory(from: &delays)
+        if memory != nil, !reader.isAtEnd {
+            memory?.obtainableByteCount = try reader.readQuantity("obtainable memory")
+        }
+        let lag = reader.isAtEnd ? 0 : try reader.read(UInt8.self, "lag")
+        let progress = lag & 2 == 0 ? nil : try CatchUpProgress(reading: &reader)
+        let refusedCount = lag & 4 == 0 ? 0 : try reader.read(UInt32.self, "refused nodes")
+        var refused: [NodeID] = []
+        for _ in 0..<refusedCount {
+            refused.append(NodeID(try reader.read(UInt64.self, "refused node")))
+        }
+        return .condition(
+            delays, isSlow: isSlow, memory: memory, isLagging: lag & 1 != 0,
+            progress: progress, refused: refused, isCopy: lag & 8 != 0)
+    }
 
     /// Earlier versions use only the first delay that a node reports of itself, that of its disk. So three more can say
     /// what its data takes in memory.

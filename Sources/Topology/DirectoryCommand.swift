@@ -110,106 +110,95 @@ package enum DirectoryCommand: Equatable, Sendable {
         case setReplicaPort = 25
     }
 
-    package func encode() -> [UInt8] {
-        var bytes: [UInt8] = []
+    private var kind: Kind {
         switch self {
-        case .createCluster(let founding):
-            bytes.append(Kind.createCluster.rawValue)
-            founding.encode(into: &bytes)
-        case .registerNode(let node, let addresses):
-            bytes.append(Kind.registerNode.rawValue)
-            bytes.append(littleEndian: node.rawValue)
-            addresses.encode(into: &bytes)
-        case .updateAddresses(let node, let addresses):
-            bytes.append(Kind.updateAddresses.rawValue)
+        case .createCluster: .createCluster
+        case .registerNode: .registerNode
+        case .updateAddresses: .updateAddresses
+        case .createShards: .createShards
+        case .setPreferredLeaders: .setPreferredLeaders
+        case .removeNode: .removeNode
+        case .moveReplica: .moveReplica
+        case .confirmReplicas: .confirmReplicas
+        case .replaceNode: .replaceNode
+        case .forgetNode: .forgetNode
+        case .replaceDirectoryReplica: .replaceDirectoryReplica
+        case .setParameters: .setParameters
+        case .setLevels: .setLevels
+        case .giveUpNode: .giveUpNode
+        case .describeNode: .describeNode
+        case .leaveNode: .leaveNode
+        case .keepNode: .keepNode
+        case .cancelMove: .cancelMove
+        case .addReplica: .addReplica
+        case .splitShard: .splitShard
+        case .confirmSplit: .confirmSplit
+        case .changeUsers: .changeUsers
+        case .setSentinel: .setSentinel
+        case .switchMaster: .switchMaster
+        case .setReplicaPort: .setReplicaPort
+        }
+    }
+
+    package func encode() -> [UInt8] {
+        var bytes = [kind.rawValue]
+        switch self {
+        case .createCluster(let founding): founding.encode(into: &bytes)
+        case .registerNode(let node, let addresses), .updateAddresses(let node, let addresses):
             bytes.append(littleEndian: node.rawValue)
             addresses.encode(into: &bytes)
         case .createShards(let plans):
-            bytes.append(Kind.createShards.rawValue)
             bytes.append(littleEndian: UInt32(plans.count))
             for plan in plans { plan.encode(into: &bytes) }
         case .setPreferredLeaders(let leaders):
-            bytes.append(Kind.setPreferredLeaders.rawValue)
             bytes.append(littleEndian: UInt32(leaders.count))
             for leader in leaders {
                 bytes.append(littleEndian: leader.shard.rawValue)
                 bytes.append(littleEndian: leader.node.rawValue)
             }
-        case .removeNode(let node):
-            bytes.append(Kind.removeNode.rawValue)
+        case .removeNode(let node), .forgetNode(let node), .giveUpNode(let node),
+            .keepNode(let node):
             bytes.append(littleEndian: node.rawValue)
         case .moveReplica(let shard, let leaving, let node):
-            bytes.append(Kind.moveReplica.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: leaving.rawValue)
             bytes.append(littleEndian: node.rawValue)
         case .confirmReplicas(let shard, let replicas):
-            bytes.append(Kind.confirmReplicas.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: UInt16(replicas.count))
             for replica in replicas { bytes.append(littleEndian: replica.rawValue) }
         case .replaceNode(let node, let successor):
-            bytes.append(Kind.replaceNode.rawValue)
             bytes.append(littleEndian: node.rawValue)
             bytes.append(littleEndian: successor.rawValue)
-        case .forgetNode(let node):
-            bytes.append(Kind.forgetNode.rawValue)
-            bytes.append(littleEndian: node.rawValue)
         case .replaceDirectoryReplica(let node, let leaving):
-            bytes.append(Kind.replaceDirectoryReplica.rawValue)
             bytes.append(littleEndian: node.rawValue)
             bytes.append(littleEndian: leaving.rawValue)
-        case .setParameters(let change):
-            bytes.append(Kind.setParameters.rawValue)
-            change.encode(into: &bytes)
+        case .setParameters(let change): change.encode(into: &bytes)
         case .setLevels(let levels):
-            bytes.append(Kind.setLevels.rawValue)
             bytes.append(littleEndian: UInt32(levels.count))
             for level in levels { level.encode(into: &bytes) }
-        case .giveUpNode(let node):
-            bytes.append(Kind.giveUpNode.rawValue)
-            bytes.append(littleEndian: node.rawValue)
         case .describeNode(let node, let labels):
-            bytes.append(Kind.describeNode.rawValue)
             bytes.append(littleEndian: node.rawValue)
             labels.encode(into: &bytes)
         case .leaveNode(let node, let successor):
-            bytes.append(Kind.leaveNode.rawValue)
             bytes.append(littleEndian: node.rawValue)
             NodeDeparture(successor: successor).encode(into: &bytes)
-        case .keepNode(let node):
-            bytes.append(Kind.keepNode.rawValue)
-            bytes.append(littleEndian: node.rawValue)
         case .cancelMove(let shard, let coming):
-            bytes.append(Kind.cancelMove.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: coming.rawValue)
         case .addReplica(let shard, let node):
-            bytes.append(Kind.addReplica.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: node.rawValue)
         case .splitShard(let shard, let slot):
-            bytes.append(Kind.splitShard.rawValue)
             bytes.append(littleEndian: shard.rawValue)
             bytes.append(littleEndian: slot.rawValue)
-        case .confirmSplit(let child):
-            bytes.append(Kind.confirmSplit.rawValue)
-            bytes.append(littleEndian: child.rawValue)
-        case .changeUsers(let change):
-            bytes.append(Kind.changeUsers.rawValue)
-            change.encode(into: &bytes)
-        case .setSentinel(let node, let address):
-            bytes.append(Kind.setSentinel.rawValue)
-            bytes.append(littleEndian: node.rawValue)
-            bytes.append(address == nil ? 0 : 1)
-            if let address { bytes.append(address) }
-        case .setReplicaPort(let node, let address):
-            bytes.append(Kind.setReplicaPort.rawValue)
+        case .confirmSplit(let child): bytes.append(littleEndian: child.rawValue)
+        case .changeUsers(let change): change.encode(into: &bytes)
+        case .setSentinel(let node, let address), .setReplicaPort(let node, let address):
             bytes.append(littleEndian: node.rawValue)
             bytes.append(address == nil ? 0 : 1)
             if let address { bytes.append(address) }
         case .switchMaster(let node, let epoch):
-            bytes.append(Kind.switchMaster.rawValue)
             bytes.append(littleEndian: node.rawValue)
             bytes.append(littleEndian: epoch)
         }
@@ -230,11 +219,8 @@ package enum DirectoryCommand: Equatable, Sendable {
             let node = NodeID(try reader.read(UInt64.self, "node"))
             self = .updateAddresses(node, try AdvertisedAddresses(reading: &reader))
         case .createShards:
-            var plans: [ShardPlan] = []
-            for _ in 0..<(try reader.read(UInt32.self, "shard plans")) {
-                plans.append(try ShardPlan(reading: &reader))
-            }
-            self = .createShards(plans)
+            self = .createShards(
+                try reader.readList(UInt32.self, "shard plans", of: ShardPlan.init(reading:)))
         case .setPreferredLeaders:
             var leaders: [PreferredLeader] = []
             for _ in 0..<(try reader.read(UInt32.self, "preferred leaders")) {
@@ -266,11 +252,8 @@ package enum DirectoryCommand: Equatable, Sendable {
                 node, leaving: ReplicaID(try reader.read(UInt64.self, "leaving replica")))
         case .setParameters: self = .setParameters(try ParameterChange(reading: &reader))
         case .setLevels:
-            var levels: [NodeLevel] = []
-            for _ in 0..<(try reader.read(UInt32.self, "apply levels")) {
-                levels.append(try NodeLevel(reading: &reader))
-            }
-            self = .setLevels(levels)
+            self = .setLevels(
+                try reader.readList(UInt32.self, "apply levels", of: NodeLevel.init(reading:)))
         case .giveUpNode: self = .giveUpNode(NodeID(try reader.read(UInt64.self, "node")))
         case .describeNode:
             let node = NodeID(try reader.read(UInt64.self, "node"))
