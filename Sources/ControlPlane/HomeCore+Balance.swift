@@ -67,7 +67,9 @@ extension HomeCore {
             policy: leaderPolicy, loopCounts: loopCounts,
             limit: max(settings.maxMoveCount, alive.count / 4, leaders.count / 32)
         )
-        var moves = planned.filter { !isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard) }
+        var moves = planned.filter {
+            !groups.isHalted($0.shard, on: $0.to) && !isServingCatchUp($0.shard)
+        }
         // Half of an exchange would unbalance the load, and be undone.
         if moves.count < planned.count { moves.removeAll { $0.reason == .loops } }
         balance.calmSince = now
@@ -81,7 +83,7 @@ extension HomeCore {
             if move.from == nodeID {
                 moveLeader(of: move.shard, to: move.to, into: &effects)
             } else {
-                send(
+                peers.send(
                     .transferLeadership(move.shard, to: move.to), to: move.from, into: &effects)
             }
         }
@@ -126,7 +128,7 @@ extension HomeCore {
 
     /// Performs a move of the balancer on the shard's leader, unless the target is stopping or clients would wait for its backlog.
     func moveLeader(of group: GroupID, to node: NodeID, into effects: inout [HomeEffect]) {
-        guard let report = ownReports[group], gossip.member(node)?.status != .left,
+        guard let report = groups.own[group], gossip.member(node)?.status != .left,
             !report.status.followers.contains(where: {
                 $0.member.node == node && $0.hasApplyBacklog
             })
@@ -136,7 +138,7 @@ extension HomeCore {
 
     /// Another leader would have to start the snapshot over, and may lack the log.
     private func isServingCatchUp(_ shard: GroupID) -> Bool {
-        guard let status = leaderReports[shard]?.status else { return false }
+        guard let status = groups.leaders[shard]?.status else { return false }
         return status.followers.contains {
             $0.hindrance == .none && $0.lastHeardMilliseconds <= settings.maxMoveSilenceMilliseconds
                 && !isClose($0, to: status)
@@ -146,7 +148,8 @@ extension HomeCore {
     /// The leaders of shards, by reports that are not too old.
     private func freshLeaders(now: Instant) -> SortedMap<GroupID, NodeID> {
         var leaders = SortedMap<GroupID, NodeID>()
-        for (group, report) in leaderReports where group != .directory && isFresh(report, now) {
+        for (group, report) in groups.leaders
+        where group != .directory && groups.isFresh(report, now) {
             leaders[group] = report.leader
         }
         return leaders
@@ -156,21 +159,17 @@ extension HomeCore {
     /// work.
     private func nodesFitToLead(now: Instant) -> [NodeID] {
         var lagging = SortedMap<NodeID, Bool>()
-        for report in leaderReports.values where isFresh(report, now) {
+        for report in groups.leaders.values where groups.isFresh(report, now) {
             for follower in report.status.followers where !isClose(follower, to: report.status) {
                 lagging[follower.member.node] = true
             }
         }
-        let hindrances = hindrances(now: now)
+        let hindrances = groups.hindrances(now: now)
         return directory.nodes.keys.filter { node in
             (node == nodeID || gossip.member(node)?.status == .alive) && hindrances[node] == nil
                 && !slowNodes.contains(node) && directory.departures[node] == nil
                 && lagging[node] == nil && !laggingNodes.contains(node)
         }
-    }
-
-    func isFresh(_ report: LeaderReport, _ now: Instant) -> Bool {
-        now.milliseconds(since: report.at) < settings.staleReportMilliseconds
     }
 
     func isClose(_ follower: FollowerStatus, to leader: GroupStatus) -> Bool {
@@ -184,27 +183,25 @@ extension HomeCore {
     /// Measures how long the other nodes take to answer, and tells them, as well as how long this node's disk takes. If
     /// this node is the slow one, it hands over what it leads to others that are fit.
     mutating func watchDelays(now: Instant, into effects: inout [HomeEffect]) {
-        for question in slowNodes.questions(to: probedPeers, now: now) {
-            send(.question(question.number), to: question.node, into: &effects)
+        for question in slowNodes.questions(to: peers.probed, now: now) {
+            peers.send(.question(question.number), to: question.node, into: &effects)
         }
         guard now >= nextComparisonAt else { return }
         nextComparisonAt = now.next(multipleOf: settings.reportMilliseconds)
         watchDistances(now: now, into: &effects)
-        let disk = diskDelays.values.max() ?? 0
+        let disk = telemetry.diskMilliseconds
         let delays = slowNodes.measured + [NodeDelay(node: nodeID, milliseconds: disk)]
         slowNodes.learn(delays, isSlow: isSlow, from: nodeID, now: now)
-        var memory = MemoryUse()
-        for part in loopMemories.values { memory.add(part) }
-        memories[nodeID] = (memory, now)
-        let isLagging = !behindStatuses(now: now).isEmpty
-        let progress = sampleCatchUp(now: now)
-        laggingNodes.note(nodeID, isLagging: isLagging, progress: progress, now: now)
+        let memory = telemetry.measureMemory(now: now)
+        let isLagging = !progress.behind(groups, on: nodeID, in: directory, now: now).isEmpty
+        let catchUp = progress.sample(groups, isMember: clusterID != nil, now: now)
+        laggingNodes.note(nodeID, isLagging: isLagging, progress: catchUp, now: now)
         laggingNodes.expire(now: now)
         let condition = HomeMessage.condition(
             delays, isSlow: isSlow, memory: memory, isLagging: isLagging,
-            progress: progress,
-            refused: refusedNodes(now: now), isCopy: isOnCopyProbation)
-        broadcast(condition, into: &effects)
+            progress: catchUp,
+            refused: admission.refusals(now: now).map(\.node), isCopy: isOnCopyProbation)
+        peers.broadcast(condition, into: &effects)
         // `label` reads this core, so the comparison can't mutate it in place.
         var compared = slowNodes
         let lines = compared.compare(now: now) { label($0) }
@@ -221,15 +218,15 @@ extension HomeCore {
         if let report = distanceWatch.measure(
             slowNodes.roundTrips, on: nodeID, in: directory, now: now)
         {
-            for link in links
-            where peerLevels[link.node] ?? ApplyLevel.first >= ApplyLevel.proximity {
-                send(.distances(report), to: link.node, into: &effects)
+            for link in peers.links
+            where peers.level(of: link.node) >= ApplyLevel.proximity {
+                peers.send(.distances(report), to: link.node, into: &effects)
             }
         }
         guard now >= nextDeferralAt else { return }
         nextDeferralAt = endOfRest(from: now)
         let policy = leaderPolicy
-        let deferring: [GroupID] = ownReports.values.compactMap { report in
+        let deferring: [GroupID] = groups.own.values.compactMap { report in
             let heirs = heirs(of: report.status, by: policy)
             return report.status.isLeader || heirs.isEmpty || heirs.contains(nodeID)
                 ? nil : report.status.group
@@ -244,7 +241,7 @@ extension HomeCore {
 
     /// Offers each leadership of this node to the best of the followers, or of those among `nodes`.
     private func handOver(to nodes: [NodeID]? = nil, into effects: inout [HomeEffect]) {
-        for (group, report) in ownReports where report.status.isLeader {
+        for (group, report) in groups.own where report.status.isLeader {
             guard let successor = successor(of: report.status, among: nodes) else { continue }
             effects.append(
                 .post(.transferLeadership(group, to: successor), to: .loop(report.loop)))
@@ -276,10 +273,10 @@ extension HomeCore {
     /// and loses the cluster when that node is restarted in its turn.
     func spreadLeaderships(among nodes: [NodeID]?, into effects: inout [HomeEffect]) {
         var ledCounts = SortedMap<NodeID, Int>()
-        for (group, report) in leaderReports where group != .directory {
+        for (group, report) in groups.leaders where group != .directory {
             ledCounts[report.leader, default: 0] += 1
         }
-        for (group, report) in ownReports where report.status.isLeader {
+        for (group, report) in groups.own where report.status.isLeader {
             // One that is stopping too leads least of all.
             let close = fittest(of: report.status, among: nodes).filter {
                 isClose($0, to: report.status)
@@ -296,7 +293,7 @@ extension HomeCore {
     }
 
     /// Whether this node leads no group that another could lead.
-    package var isDrained: Bool { ledReports.allSatisfy { successor(of: $0) == nil } }
+    package var isDrained: Bool { groups.led.allSatisfy { successor(of: $0) == nil } }
 
     mutating func continueDraining(now: Instant, into effects: inout [HomeEffect]) {
         guard let drain, now >= drain.nextAt else { return }

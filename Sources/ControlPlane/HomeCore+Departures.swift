@@ -77,7 +77,7 @@ extension HomeCore {
         if leader == nodeID {
             propose(command, into: &effects)
         } else {
-            send(.propose(command), to: leader, into: &effects)
+            peers.send(.propose(command), to: leader, into: &effects)
         }
         return true
     }
@@ -121,9 +121,9 @@ extension HomeCore {
     }
 
     private func votesInShard(_ node: NodeID, now: Instant) -> Bool {
-        leaderReports.contains { group, report in
+        groups.leaders.contains { group, report in
             let configuration = report.status.configuration
-            return group != .directory && isFresh(report, now)
+            return group != .directory && groups.isFresh(report, now)
                 && (configuration.voters + configuration.outgoing).contains { $0.node == node }
         }
     }
@@ -143,7 +143,7 @@ extension HomeCore {
             "node \(label(nodeID)) was removed from the cluster; remove the data directory to start it as a "
             + "new, empty node \(StopReason.removalCode)"
         // Not a process that was started after the removal, and has only read of the plan in its folder.
-        guard growth.leavesInOrder, progresses[.directory]?.currentAt != nil else {
+        guard growth.leavesInOrder, progress.hasCaughtUpDirectory else {
             return effects.append(.stop(.unusable(text)))
         }
         effects.append(.end(text))
@@ -188,7 +188,7 @@ extension HomeCore {
     }
 
     private func obstacleToLeaving(now: Instant) -> String? {
-        guard let report = leaderReports[.directory], isFresh(report, now) else {
+        guard groups.hasLeader(.directory, now: now) else {
             return
                 "the metadata group has no leader. This node will be removed later; to prevent that: martlet cluster remove --cancel \(nodeID)"
         }

@@ -26,32 +26,11 @@ struct DirectoryProposals: Sendable {
     var masterAt: Instant?
 }
 
-/// Since when this node leads group 0.
-struct DirectoryLead: Sendable {
-    var term: Term
-    /// Where the log ended when this node began to lead, or a little later: it holds all entries that were
-    /// committed before.
-    var lastIndex: LogIndex
-}
-
 /// The duties of the node that leads group 0. All it proposes is checked again when it is applied, so
 /// that proposing twice, or by two nodes that both think they lead, does no harm.
 extension HomeCore {
-    /// Group 0 as this node's replica sees it, while it leads.
-    var ledDirectory: GroupStatus? {
-        guard let status = ownReports[.directory]?.status, status.isLeader else { return nil }
-        return status
-    }
-
-    /// Whether this node leads group 0 and has applied all that was committed before it did: what it says
-    /// of replicas is then the newest.
-    var isDirectoryCurrent: Bool {
-        guard let status = ledDirectory, let directoryLead else { return false }
-        return status.appliedIndex >= directoryLead.lastIndex
-    }
-
     mutating func leadDirectory(now: Instant, into effects: inout [HomeEffect]) {
-        guard let status = ledDirectory, let membership = founding.membership else { return }
+        guard let status = groups.ledDirectory, let membership = founding.membership else { return }
         guard directory.isCreated else {
             guard isDue(proposals.createdAt, now: now) else { return }
             proposals.createdAt = now
@@ -92,22 +71,22 @@ extension HomeCore {
     /// Makes sure that the directory has this node with its addresses.
     mutating func registerSelf(now: Instant, into effects: inout [HomeEffect]) {
         reportLabels(now: now, into: &effects)
-        guard founding.membership != nil, ledDirectory == nil, now >= nextRegistrationAt,
+        guard founding.membership != nil, groups.ledDirectory == nil, now >= nextRegistrationAt,
             directory.nodes[nodeID]?.addresses != settings.addresses,
             let leader = directoryLeader, leader != nodeID
         else { return }
         nextRegistrationAt = now.advanced(milliseconds: settings.retryMilliseconds)
-        send(.register(nodeID, settings.addresses), to: leader, into: &effects)
+        peers.send(.register(nodeID, settings.addresses), to: leader, into: &effects)
     }
 
     /// Repeats this node's zone and weight to the metadata leader until the shards exist.
     private mutating func reportLabels(now: Instant, into effects: inout [HomeEffect]) {
         guard !directory.isFormed, isDue(proposals.labelsAt, now: now),
             let leader = directoryLeader, leader != nodeID,
-            peerLevels[leader] ?? ApplyLevel.first >= ApplyLevel.bootstrapLabels
+            peers.level(of: leader) >= ApplyLevel.bootstrapLabels
         else { return }
         proposals.labelsAt = now
-        send(.labels(settings.labels), to: leader, into: &effects)
+        peers.send(.labels(settings.labels), to: leader, into: &effects)
     }
 
     /// Passes another node's wish to be registered on to the leader of group 0.
@@ -115,16 +94,18 @@ extension HomeCore {
         _ node: NodeID, _ addresses: AdvertisedAddresses, now: Instant,
         into effects: inout [HomeEffect]
     ) {
-        if ledDirectory != nil {
+        if groups.ledDirectory != nil {
             noteWish(node, addresses, now: now)
             leadDirectory(now: now, into: &effects)
         } else if let leader = directoryLeader, leader != nodeID {
-            send(.register(node, addresses), to: leader, into: &effects)
+            peers.send(.register(node, addresses), to: leader, into: &effects)
         }
     }
 
     mutating func noteWish(_ node: NodeID, _ addresses: AdvertisedAddresses, now: Instant) {
-        guard ledDirectory != nil, directory.nodes[node]?.addresses != addresses else { return }
+        guard groups.ledDirectory != nil, directory.nodes[node]?.addresses != addresses else {
+            return
+        }
         if let known = wishes[node], known.addresses == addresses {
             wishes[node]?.at = now
         } else if wishes[node] != nil || wishes.count < settings.maxWishCount {
@@ -172,7 +153,8 @@ extension HomeCore {
         guard
             let holders = roster.holders(
                 seeds: areAllRegistered ? founders : registered,
-                joining: founding.recentAskers(now: now), levels: peerLevels, directory: directory,
+                joining: founding.recentAskers(now: now), levels: peers.levels,
+                directory: directory,
                 now: now)
         else { return }
         if !roster.isOverdue(now: now) {

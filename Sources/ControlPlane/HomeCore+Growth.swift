@@ -31,7 +31,7 @@ extension HomeCore {
     private mutating func watchNodes(milliseconds: Int, now: Instant) {
         let members = directory.nodes
         growth.nodes.removeAll { node, _ in members[node] == nil }
-        guard let report = leaderReports[.directory], isFresh(report, now) else { return }
+        guard let report = groups.fresh(.directory, now: now) else { return }
         var isHeard = SortedMap<NodeID, Bool>()
         isHeard[report.leader] = true
         for follower in report.status.followers
@@ -44,7 +44,7 @@ extension HomeCore {
         }
         // What a node led before this one looked is unknown.
         let ledAt = growth.nodes.isEmpty ? now : nil
-        let hindrances = hindrances(now: now)
+        let hindrances = groups.hindrances(now: now)
         for node in members.keys {
             growth.nodes[node, default: GrowthWatch.Node(ledAt: ledAt)].add(
                 milliseconds: milliseconds, isAway: isHeard[node] == nil,
@@ -54,7 +54,8 @@ extension HomeCore {
 
     private mutating func watchShards(now: Instant) {
         let period = settings.cluster.growth.periodMilliseconds
-        for (group, report) in leaderReports where group != .directory && isFresh(report, now) {
+        for (group, report) in groups.leaders
+        where group != .directory && groups.isFresh(report, now) {
             growth.nodes[report.leader]?.ledAt = now
         }
         growth.arrivals.removeAll { _, at in now.milliseconds(since: at) >= period }
@@ -79,7 +80,7 @@ extension HomeCore {
         growth.windowBeganAt = now
         growth.affinity.endWindow(milliseconds: elapsed)
         // A node of an older release reports no round trips, and may have the most.
-        let reports = directory.nodes.keys.compactMap { activity(of: $0, now: now) }
+        let reports = directory.nodes.keys.compactMap { telemetry.activity(of: $0, now: now) }
         if reports.contains(where: { $0.roundTrips == nil }) { growth.affinity = ClientOrigins() }
     }
 
@@ -88,7 +89,7 @@ extension HomeCore {
     /// The event loops of each node that has reported them.
     var loopCounts: SortedMap<NodeID, Int> {
         var counts = SortedMap<NodeID, Int>()
-        for node in directory.nodes.keys { counts[node] = activities[node]?.activity.loopCount }
+        for node in directory.nodes.keys { counts[node] = telemetry.loopCount(of: node) }
         return counts
     }
 
@@ -109,7 +110,7 @@ extension HomeCore {
         if settings.fault == .plannerForgetsMoves { facts.fault = .forgetsMoves }
         if settings.fault == .zoneIgnored { facts.fault = .ignoresZones }
         let isAnyFull = directory.nodes.keys.contains {
-            memory(of: $0, now: now)?.isAtLimit == true
+            telemetry.memory(of: $0, now: now)?.isAtLimit == true
         }
         for node in directory.nodes.keys {
             let trouble = growth.nodes[node]?.troubleMilliseconds ?? 0
@@ -121,10 +122,10 @@ extension HomeCore {
                 reserveByteCount: room.map { $0.repair - $0.balancing } ?? 0,
                 isStuck: trouble
                     >= max(growthSettings.joinMilliseconds, settings.reportMilliseconds),
-                isShortOfMemory: memory(of: node, now: now)?.isScarce == true)
+                isShortOfMemory: telemetry.memory(of: node, now: now)?.isScarce == true)
         }
         for shard in directory.shards.values {
-            guard let report = leaderReports[shard.id], isFresh(report, now) else { continue }
+            guard let report = groups.fresh(shard.id, now: now) else { continue }
             let status = report.status
             // Its log would crash the next node too.
             guard status.hindrance != .halted,
@@ -163,9 +164,9 @@ extension HomeCore {
     private func room(of node: NodeID, isAnyFull: Bool, now: Instant) -> (
         balancing: Int, repair: Int
     )? {
-        guard let use = memory(of: node, now: now) else { return nil }
+        guard let use = telemetry.memory(of: node, now: now) else { return nil }
         var most = Int.max
-        if let disk = activity(of: node, now: now), disk.diskByteCount > 0 {
+        if let disk = telemetry.activity(of: node, now: now), disk.diskByteCount > 0 {
             // Data is there twice and a quarter (docs/capacity.md).
             most = (disk.freeByteCount - min(disk.diskByteCount / 5, 4 << 30)) / 9 * 4
         }
@@ -180,8 +181,8 @@ extension HomeCore {
     // MARK: The leader of group 0
 
     mutating func balanceCopies(now: Instant, into effects: inout [HomeEffect]) {
-        guard directory.isFormed, isDirectoryCurrent, isDue(proposals.plannedAt, now: now),
-            now >= proposals.replicasRestUntil, let status = ledDirectory,
+        guard directory.isFormed, groups.isDirectoryCurrent, isDue(proposals.plannedAt, now: now),
+            now >= proposals.replicasRestUntil, let status = groups.ledDirectory,
             status.appliedIndex == status.lastIndex
         else { return }
         proposals.plannedAt = now
@@ -221,7 +222,7 @@ extension HomeCore {
             case .count: "there are too few shards for the nodes (cluster.shards-per-node)"
             case .loops: "there are too few shards for the event loops (node.loops)"
             case .size:
-                "it is too large, with \((leaderReports[split.shard]?.status.byteCount ?? 0) >> 20) MB (cluster.split-size)"
+                "it is too large, with \((groups.leaders[split.shard]?.status.byteCount ?? 0) >> 20) MB (cluster.split-size)"
             case .heat: "it gets too many requests (cluster.split-requests)"
             }
         return "shard \(split.shard) splits at slot \(split.slot): \(reason)"

@@ -5,13 +5,13 @@ import Topology
 extension HomeCore {
     /// The highest level that both this node and another one know, by the last link to it; `nil` before there was one.
     func commonLevel(with node: NodeID) -> UInt16? {
-        node == nodeID || isBlind ? settings.applyLevel : peerLevels[node]
+        node == nodeID || isBlind ? settings.applyLevel : peers.levels[node]
     }
 
     /// Who says that it is this node has a release that is too old for the cluster, so that there can't be a link to it. Nobody can
     /// say so of a node that is let in.
     package mutating func noteOldRelease(of node: NodeID, applyLevel: UInt16) {
-        if linkBook.open[node] == nil { peerLevels[node] = applyLevel }
+        if !admission.isConnected(node) { peers.record(level: applyLevel, of: node) }
     }
 
     func isOutdated(_ node: NodeID) -> Bool {
@@ -29,8 +29,8 @@ extension HomeCore {
     /// directory.
     mutating func noteLevels(now: Instant, into effects: inout [HomeEffect]) {
         // A directory that is still being read may lack the nodes that matter.
-        guard isDirectoryCurrent, isDue(proposals.levelsAt, now: now),
-            !links.contains(where: { commonLevel(with: $0.node) == ApplyLevel.first })
+        guard groups.isDirectoryCurrent, isDue(proposals.levelsAt, now: now),
+            !peers.links.contains(where: { commonLevel(with: $0.node) == ApplyLevel.first })
         else { return }
         let isHeld = directory.parameters["hold-level"] == "yes"
         var changes: [NodeLevel] = []

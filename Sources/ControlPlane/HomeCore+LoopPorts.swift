@@ -5,24 +5,22 @@ import Primitives
 extension HomeCore {
     /// Tells all nodes, and forgets what has not been told again.
     mutating func renewLoopPorts(now: Instant, into effects: inout [HomeEffect]) {
-        for link in links { tellLoopPorts(to: link.node, into: &effects) }
-        for (node, told) in loopPorts
-        where now.milliseconds(since: told.at) >= settings.staleReportMilliseconds {
+        for link in peers.links { tellLoopPorts(to: link.node, into: &effects) }
+        for node in peers.staleLoopPorts(after: settings.staleReportMilliseconds, now: now) {
             learn(loopPorts: [], of: node, now: now, into: &effects)
         }
     }
 
     func tellLoopPorts(to node: NodeID, into effects: inout [HomeEffect]) {
         if !settings.loopPorts.isEmpty {
-            send(.loopPorts(settings.loopPorts), to: node, into: &effects)
+            peers.send(.loopPorts(settings.loopPorts), to: node, into: &effects)
         }
     }
 
     mutating func learn(
         loopPorts ports: [UInt16], of node: NodeID, now: Instant, into effects: inout [HomeEffect]
     ) {
-        let former = loopPorts[node]?.ports ?? []
-        loopPorts[node] = ports.isEmpty ? nil : (ports, now)
-        if ports != former { post(toEachLoop: .loopPorts(ports, of: node), into: &effects) }
+        guard peers.record(loopPorts: ports, of: node, now: now) else { return }
+        post(toEachLoop: .loopPorts(ports, of: node), into: &effects)
     }
 }

@@ -25,7 +25,7 @@ extension HomeCore {
 
     private mutating func join(_ membership: Membership, into effects: inout [HomeEffect]) {
         gossip.setClusterID(membership.clusterID)
-        nextSurveyAt = .zero
+        peers.requestSurvey()
         post(toEachLoop: .cluster(membership.clusterID), into: &effects)
         let host = CoreMessage.hostDirectory(
             membership.replica, membership.foundingConfiguration)
@@ -44,8 +44,8 @@ extension HomeCore {
         guard let membership = founding.membership else { return nil }
         let count = membership.founders.count
         // It may have grown since, which a node that starts doesn't know until its directory has caught up.
-        guard progresses[.directory]?.currentAt != nil else { return nil }
-        let voterCount = leaderReports[.directory]?.status.configuration.voters.count ?? 0
+        guard progress.hasCaughtUpDirectory else { return nil }
+        let voterCount = groups.leaders[.directory]?.status.configuration.voters.count ?? 0
         let copyCount = min(3, directory.replicationFactor)
         guard count < 3,
             voterCount < 3
@@ -73,10 +73,10 @@ extension HomeCore {
             switch piece {
             case .datagram(let address, let bytes):
                 send(.gossip, bytes, to: address, into: &effects)
-            case .stream(let node, let bytes): send(.gossip(bytes), to: node, into: &effects)
+            case .stream(let node, let bytes): peers.send(.gossip(bytes), to: node, into: &effects)
             case .memberChanged(let member):
                 logChange(of: member, into: &effects)
-                nextSurveyAt = .zero
+                peers.requestSurvey()
             case .hintChanged(let hint): hints.append(hint)
             case .epochSeen(let epoch, let node):
                 effects.append(
@@ -118,30 +118,15 @@ extension HomeCore {
 
     /// Does the work that looks at every node: after a change of membership, and otherwise once a second for every ten nodes.
     mutating func surveyPeers(now: Instant, into effects: inout [HomeEffect]) {
-        guard now >= nextSurveyAt else { return }
-        nextSurveyAt = now.advanced(
-            milliseconds: settings.reportMilliseconds * max(1, links.count / 10))
+        guard peers.beginSurvey(periodMilliseconds: settings.reportMilliseconds, now: now) else {
+            return
+        }
         updateLinks(into: &effects)
         tellAbsences(now: now, into: &effects)
-        let present = links.map(\.node).filter { node in
+        let present = peers.links.map(\.node).filter { node in
             !isOutdated(node) && gossip.member(node).map { $0.status <= .suspect } ?? false
         }
-        probedPeers = neighbours(among: present)
-    }
-
-    /// The peers to probe: in a large cluster only those that share a shard with this node, and two on each side by ID.
-    private func neighbours(among peers: [NodeID]) -> [NodeID] {
-        guard peers.count > 8, let own = directory.nodes.index(of: nodeID) else { return peers }
-        let nodes = directory.nodes.keys
-        var isNeighbour = SortedMap<NodeID, Bool>()
-        for offset in -2...2 {
-            isNeighbour[nodes[(own + offset + 2 * nodes.count) % nodes.count]] = true
-        }
-        for group in ownReports.keys {
-            guard let shard = directory.shards[group] else { continue }
-            for member in shard.replicas + shard.coming { isNeighbour[member.node] = true }
-        }
-        return peers.filter { isNeighbour[$0] != nil }
+        peers.chooseProbed(among: present, in: directory, hosting: groups.own.keys)
     }
 
     /// Tells the loops which nodes don't answer, for `CLUSTER NODES`: clients would wait for each of them.
@@ -154,9 +139,7 @@ extension HomeCore {
             case .alive, .slow, .suspect: false
             }
         }
-        guard absent != absentNodes else { return }
-        absentNodes = absent
-        post(toEachLoop: .absentNodes(absent), into: &effects)
+        if peers.update(absent: absent) { post(toEachLoop: .absentNodes(absent), into: &effects) }
     }
 
     /// After its start a node may not have heard of the others for so long.
@@ -193,9 +176,6 @@ extension HomeCore {
         }
         addresses[nodeID] = nil
         let wanted = addresses.map { PeerLink(node: $0.0, address: $0.1, name: name(of: $0.0)) }
-        guard wanted != links || shownStarts != founding.identity.starts else { return }
-        links = wanted
-        shownStarts = founding.identity.starts
-        effects.append(.links(wanted, shownStarts))
+        peers.update(wanted, starts: founding.identity.starts, into: &effects)
     }
 }

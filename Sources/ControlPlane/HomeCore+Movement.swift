@@ -13,7 +13,7 @@ extension HomeCore {
         var receiving = SortedMap<NodeID, Double>()
         var sending = SortedMap<NodeID, Double>()
         var byteCount = 0
-        let rates = moves.map { moveRates.bytesPerSecond(of: $0, now: now) }
+        let rates = moves.map { groups.moveRates.bytesPerSecond(of: $0, now: now) }
         let measured = rates.compactMap { $0 }
         let isMeasured =
             !measured.isEmpty && zip(moves, rates).allSatisfy { $0.percent == 100 || $1 != nil }
@@ -28,7 +28,7 @@ extension HomeCore {
             let seconds = Self.leastMoveSeconds + Double(rest) / rate
             if receiving[node] == nil { receiving[node] = Double(secondsUntilFit(node)) }
             receiving[node, default: 0] += seconds
-            if let leader = leaderReports[shard]?.leader { sending[leader, default: 0] += seconds }
+            if let leader = groups.leaders[shard]?.leader { sending[leader, default: 0] += seconds }
             byteCount += rest
         }
         var delay: String?
@@ -44,7 +44,7 @@ extension HomeCore {
 
     private func moveStatuses(of shard: ShardRecord) -> [ClusterStatus.MoveStatus] {
         shard.coming.map { coming in
-            let report = leaderReports[shard.id]?.status
+            let report = groups.leaders[shard.id]?.status
             let leaving = shard.replicas.filter { !shard.target.contains($0) }
             let percent =
                 report?.configuration.hasVote(coming.replica) == true
@@ -59,7 +59,8 @@ extension HomeCore {
     /// Of splits that take long. A child is in no list of shards until it has had a leader.
     func splitWarnings(now: Instant) -> [String] {
         directory.splits.compactMap { shard, split in
-            guard growth.takesLong(split.child, now: now), !hasLeader(split.child, now: now) else {
+            guard growth.takesLong(split.child, now: now), !groups.hasLeader(split.child, now: now)
+            else {
                 return nil
             }
             return

@@ -3,12 +3,6 @@ import NodeProtocol
 import Primitives
 import Topology
 
-/// What a node said of the replicas that it must not use, and when.
-struct QuarantineReport: Sendable {
-    var replicas: [QuarantinedReplica]
-    var at: Instant
-}
-
 /// Rebuilds replicas, and confirms those that have moved. The plans are in the directory, so that the next leader of
 /// group 0 goes on with them.
 extension HomeCore {
@@ -16,17 +10,10 @@ extension HomeCore {
 
     /// Tells all nodes, and so the leader of group 0 too, which replicas here are to be rebuilt.
     mutating func reportQuarantines(now: Instant, into effects: inout [HomeEffect]) {
-        guard now >= nextQuarantineReportAt else { return }
-        nextQuarantineReportAt = now.advanced(milliseconds: settings.quarantineMilliseconds)
-        // Not those whose shards have moved to other nodes.
-        let replicas = quarantines.flatMap { $0 }.filter { lost in
-            directory.shards[lost.group].map { $0.replica(on: nodeID) != nil } ?? true
-                || lost.replica != .unknown && lost.replica.rawValue >= directory.nextReplica
-        }
-        quarantineReports[nodeID] = nil
+        let replicas = quarantines.takeDueReport(in: directory, now: now)
         guard !replicas.isEmpty else { return }
         take(replicas, from: nodeID, now: now, into: &effects)
-        for link in links { send(.quarantined(replicas), to: link.node, into: &effects) }
+        peers.broadcast(.quarantined(replicas), into: &effects)
     }
 
     // MARK: The leader of group 0
@@ -37,8 +24,8 @@ extension HomeCore {
         into effects: inout [HomeEffect]
     ) {
         guard let record = directory.nodes[node] else { return }
-        quarantineReports[node] = QuarantineReport(replicas: replicas, at: now)
-        guard isDirectoryCurrent else { return }
+        quarantines.record(replicas, of: node, now: now)
+        guard groups.isDirectoryCurrent else { return }
         for lost in replicas {
             if lost.group == .directory, lost.replica < record.directoryReplica {
                 tell(
@@ -55,8 +42,8 @@ extension HomeCore {
     /// Tells every node which replica of group 0 it should have. A node that has given up its replica, and
     /// was stopped before it learnt of the new one, gets no news of the directory otherwise.
     func sendDirectoryReplicas(into effects: inout [HomeEffect]) {
-        guard isDirectoryCurrent else { return }
-        for link in links {
+        guard groups.isDirectoryCurrent else { return }
+        for link in peers.links {
             guard let record = directory.nodes[link.node] else { continue }
             tell(
                 link.node, .directory, record.directoryReplica, directory.foundingConfiguration,
@@ -71,7 +58,7 @@ extension HomeCore {
         if node == nodeID {
             learnReplica(group, replica, configuration, from: nodeID, into: &effects)
         } else {
-            send(.currentReplica(group, replica, configuration), to: node, into: &effects)
+            peers.send(.currentReplica(group, replica, configuration), to: node, into: &effects)
         }
     }
 
@@ -89,7 +76,8 @@ extension HomeCore {
     ) {
         guard isDue(proposals.movesAt, now: now) else { return }
         let commands =
-            surrenders() + finishedSplits() + confirmations(now: now) + rebuilds(now: now)
+            recovery.commands(for: directory) + finishedSplits() + confirmations(now: now)
+            + rebuilds(now: now)
             + removals(status, now: now)
         guard !commands.isEmpty else { return }
         proposals.movesAt = now
@@ -99,7 +87,7 @@ extension HomeCore {
     /// Children whose state a majority of their voters has: their parents may move then.
     private func finishedSplits() -> [DirectoryCommand] {
         directory.splits.values.filter { split in
-            guard let status = leaderReports[split.child]?.status else { return false }
+            guard let status = groups.leaders[split.child]?.status else { return false }
             let count = 1 + status.followers.count { $0.matchIndex > .zero }
             return 2 * count > status.configuration.voters.count
         }
@@ -110,7 +98,7 @@ extension HomeCore {
     /// (docs/decisions/0044) others may be missing still, which are to be replaced too.
     private func confirmations(now: Instant) -> [DirectoryCommand] {
         directory.shards.values.compactMap { shard in
-            guard shard.isMoving, let report = leaderReports[shard.id], isFresh(report, now),
+            guard shard.isMoving, let report = groups.fresh(shard.id, now: now),
                 report.status.isSettled
             else { return nil }
             let voters = report.status.configuration.voters
@@ -123,22 +111,17 @@ extension HomeCore {
     /// New replicas for those that their nodes must not use. They can only be built while the group has a
     /// leader.
     private func rebuilds(now: Instant) -> [DirectoryCommand] {
-        var commands: [DirectoryCommand] = []
-        for (node, report) in quarantineReports
-        where now.milliseconds(since: report.at) < 3 * settings.quarantineMilliseconds {
-            for lost in report.replicas {
-                if lost.group == .directory {
-                    guard directory.nodes[node]?.directoryReplica == lost.replica else { continue }
-                    commands.append(.replaceDirectoryReplica(node, leaving: lost.replica))
-                } else if let shard = directory.shards[lost.group],
-                    shard.target.contains(Member(replica: lost.replica, node: node)),
-                    directory.departures[node] == nil,
-                    let leader = leaderReports[lost.group], isFresh(leader, now)
-                {
-                    commands.append(.moveReplica(lost.group, leaving: lost.replica, to: node))
-                }
+        quarantines.reported(now: now).compactMap { report in
+            let (node, lost) = (report.node, report.replica)
+            if lost.group == .directory {
+                guard directory.nodes[node]?.directoryReplica == lost.replica else { return nil }
+                return .replaceDirectoryReplica(node, leaving: lost.replica)
             }
+            guard let shard = directory.shards[lost.group],
+                shard.target.contains(Member(replica: lost.replica, node: node)),
+                directory.departures[node] == nil, groups.hasLeader(lost.group, now: now)
+            else { return nil }
+            return .moveReplica(lost.group, leaving: lost.replica, to: node)
         }
-        return commands
     }
 }

@@ -12,9 +12,8 @@ extension HomeCore {
         var hasNews = false
         var won: [GroupStatus] = []
         for status in reports {
-            let known = ownReports[status.group]?.status
+            let known = groups.record(own: status, loop: loop)
             let wasLeader = known?.isLeader ?? false
-            ownReports[status.group] = OwnReport(status: status, loop: loop)
             if let leader = status.leader {
                 _ = offer(
                     LeaderHint(group: status.group, term: status.term, leader: leader.node))
@@ -27,39 +26,28 @@ extension HomeCore {
                     hasNews || !wasLeader || known?.configuration != status.configuration
                     || known?.isSettled != status.isSettled
             }
-            if status.group == .directory {
-                if !status.isLeader || !wasLeader { proposals = DirectoryProposals() }
-                noteLead(of: status)
+            if status.group == .directory, !status.isLeader || !wasLeader {
+                proposals = DirectoryProposals()
             }
-            if known == nil { inheritProgress(status, now: now) }
-            noteProgress(of: status.group, now: now)
+            if known == nil { progress.inherit(status) }
+            progress.update(status.group, from: groups, now: now)
             if hasMovedAway(status, now: now) {
                 effects.append(.post(.dropReplica(status.group, status.replica), to: .loop(loop)))
             }
         }
         if hasNews { nextReportAt = now }
         // Nodes without a replica hold their clients' requests until they learn the winner.
-        if !won.isEmpty { broadcast(.reports(won), into: &effects) }
+        if !won.isEmpty { peers.broadcast(.reports(won), into: &effects) }
     }
 
     /// Whether a replica of this node is no member of its shard any more. The directory's word isn't enough: a plan may be
     /// taken back when the shard has carried it out already.
     private func hasMovedAway(_ own: GroupStatus, now: Instant) -> Bool {
         guard let record = directory.shards[own.group], !record.names(own.replica),
-            own.replica.rawValue < directory.nextReplica, let report = leaderReports[own.group],
-            isFresh(report, now)
+            own.replica.rawValue < directory.nextReplica,
+            let report = groups.fresh(own.group, now: now)
         else { return false }
         return report.status.isSettled && report.status.configuration.member(own.replica) == nil
-    }
-
-    /// Remembers how far the directory's log went when this node was first seen to lead it in a term.
-    private mutating func noteLead(of status: GroupStatus) {
-        guard status.isLeader else {
-            directoryLead = nil
-            return
-        }
-        guard directoryLead?.term != status.term else { return }
-        directoryLead = DirectoryLead(term: status.term, lastIndex: status.lastIndex)
     }
 
     mutating func receiveReports(
@@ -69,7 +57,7 @@ extension HomeCore {
         var hints: [LeaderHint] = []
         for status in reports where status.isLeader {
             adopt(status, from: node, now: now)
-            noteProgress(of: status.group, now: now)
+            progress.update(status.group, from: groups, now: now)
             let hint = LeaderHint(group: status.group, term: status.term, leader: node)
             if offer(hint) { hints.append(hint) }
         }
@@ -78,35 +66,26 @@ extension HomeCore {
     }
 
     private mutating func adopt(_ status: GroupStatus, from node: NodeID, now: Instant) {
-        if let known = leaderReports[status.group], known.status.term > status.term { return }
-        if let known = leaderReports[status.group]?.status, known.term == status.term,
-            status.requestCount > known.requestCount
-        {
-            let count = status.requestCount - known.requestCount
-            growth.loads.add(requestCount: count, of: status.group)
-            growth.affinity.add(requestCount: count, of: status.group)
-        }
-        moveRates.record(status, now: now)
-        leaderReports[status.group] = LeaderReport(status: status, leader: node, at: now)
+        let count = groups.record(status, leader: node, now: now)
+        guard count > 0 else { return }
+        growth.loads.add(requestCount: count, of: status.group)
+        growth.affinity.add(requestCount: count, of: status.group)
     }
-
-    /// What this node leads.
-    var ledReports: [GroupStatus] { ownReports.values.map(\.status).filter(\.isLeader) }
 
     /// Tells every other node what this one leads: once a second, and at once when it leads another shard or
     /// the replicas of one have changed.
     mutating func sendReports(now: Instant, into effects: inout [HomeEffect]) {
         guard now >= nextReportAt else { return }
         nextReportAt = now.next(multipleOf: settings.reportMilliseconds)
-        for link in links where directory.removedNodes.contains(link.node) {
-            send(.removed, to: link.node, into: &effects)
+        for link in peers.links where directory.removedNodes.contains(link.node) {
+            peers.send(.removed, to: link.node, into: &effects)
         }
         sendDirectoryReplicas(into: &effects)
         renewLoopPorts(now: now, into: &effects)
-        let reports = ledReports
+        let reports = groups.led
         guard !reports.isEmpty else { return }
         let abbreviation = repeatedReports.abbreviate(reports)
-        broadcast(.reports(reports), abbreviation: abbreviation, into: &effects)
+        peers.broadcast(.reports(reports), abbreviation: abbreviation, into: &effects)
     }
 
     // MARK: What the nodes do for clients
@@ -115,27 +94,19 @@ extension HomeCore {
     mutating func take(
         _ activity: LoopActivity, loop: Int, now: Instant, into effects: inout [HomeEffect]
     ) {
-        let former = loopActivities[loop].slowCommands
-        loopActivities[loop] = activity
-        loopActivities[loop].slowCommands += former
-        loopActivities[loop].slowCommands.keepSlowest(NodeActivity.slowCommandLimit)
+        telemetry.record(activity, loop: loop)
         guard loop == 0 else { return }
-        var activity = NodeActivity(loopActivities, folder: folder)
+        var activity = telemetry.takeActivity(folder: folder, now: now)
         activity.credentials = credentials
-        activity.loopCount = settings.loopCount
-        let use = memory(of: nodeID, now: now)
-        backlogForecast.record(activity.backlog, memory: use, now: now)
-        activity.backlog?.secondsUntilFull = backlogForecast.secondsUntilFull
-        for index in loopActivities.indices { loopActivities[index].slowCommands = [] }
         note(activity, of: nodeID, now: now)
         if !proxyTraffic.proxies(now: now).isEmpty {
             history.add(ofProxies: proxyTraffic.total(now: now), now: now)
         }
-        broadcast(.activity(activity), into: &effects)
+        peers.broadcast(.activity(activity), into: &effects)
     }
 
     mutating func note(_ activity: NodeActivity, of node: NodeID, now: Instant) {
-        activities[node] = (activity, now)
+        telemetry.record(activity, of: node, now: now)
         history.add(activity, of: node, now: now)
         for (number, count) in (activity.roundTrips ?? []).enumerated() {
             guard let shard = DatabaseID.whole(number).slot.flatMap({ directory.shard(of: $0) })
@@ -145,35 +116,7 @@ extension HomeCore {
         }
     }
 
-    // MARK: Disks and leaders
-
-    /// What is wrong with the disks of nodes, as each node itself reports it, or the leaders that it follows. Without the nodes
-    /// whose disks work.
-    func hindrances(now: Instant) -> SortedMap<NodeID, Hindrance> {
-        var worst = SortedMap<NodeID, Hindrance>()
-        func consider(_ hindrance: Hindrance, of node: NodeID) {
-            guard hindrance != .none, hindrance != .halted else { return }
-            if hindrance.rawValue > (worst[node] ?? .none).rawValue { worst[node] = hindrance }
-        }
-        for report in leaderReports.values where isFresh(report, now) {
-            consider(report.status.hindrance, of: report.leader)
-            for follower in report.status.followers {
-                consider(follower.hindrance, of: follower.member.node)
-            }
-        }
-        worst[nodeID] = nil
-        for report in ownReports.values { consider(report.status.hindrance, of: nodeID) }
-        return worst
-    }
-
-    /// Whether the replica of `group` on a node is known to be halted.
-    func isHalted(_ group: GroupID, on node: NodeID) -> Bool {
-        guard let report = leaderReports[group] else { return false }
-        if report.leader == node { return report.status.hindrance == .halted }
-        return report.status.followers.contains {
-            $0.member.node == node && $0.hindrance == .halted
-        }
-    }
+    // MARK: Leaders
 
     /// Who leads `group`, and in which term, as far as is known here.
     func leader(of group: GroupID) -> (node: NodeID, term: Term)? {
@@ -182,8 +125,8 @@ extension HomeCore {
             if let node, best.map({ $0.term <= term }) ?? true { best = (node, term) }
         }
         if let hint = gossip.hint(group) { consider(hint.leader, hint.term) }
-        if let report = leaderReports[group] { consider(report.leader, report.status.term) }
-        if let own = ownReports[group]?.status { consider(own.leader?.node, own.term) }
+        if let report = groups.leaders[group] { consider(report.leader, report.status.term) }
+        if let own = groups.own[group]?.status { consider(own.leader?.node, own.term) }
         return best
     }
 

@@ -11,7 +11,8 @@ extension HomeCore {
         if let address = standaloneAddress(of: master) {
             let isUp =
                 master == nodeID
-                ? canServeAsMaster(now: now) : hasCaughtUpDirectory && verdict(on: master) == .up
+                ? canServeAsMaster(now: now)
+                : progress.hasCaughtUpDirectory && verdict(on: master) == .up
             view.master = SentinelView.Instance(node: master, address: address, isDown: !isUp)
             view.hasMasterFailed = !isUp && verdict(on: master) == .down
         }
@@ -29,15 +30,15 @@ extension HomeCore {
         for (node, address) in roster.addresses where node != nodeID {
             view.peers.append(
                 SentinelView.Instance(
-                    node: node, address: address, isDown: absentNodes.contains(node)))
+                    node: node, address: address, isDown: peers.absent.contains(node)))
         }
         if let version = directory.parameters[ParameterTable.redisVersion.name] {
             view.redisVersion = version
         }
         view.epoch = roster.epoch
         view.downAfterMilliseconds = settings.masterDownMilliseconds
-        view.quorum = (ownReports[.directory]?.status.configuration.voters.count ?? 0) / 2 + 1
-        view.hasQuorum = hasReportingLeader(.directory, now: now)
+        view.quorum = (groups.own[.directory]?.status.configuration.voters.count ?? 0) / 2 + 1
+        view.hasQuorum = groups.hasLeader(.directory, now: now)
         return view
     }
 
@@ -60,7 +61,7 @@ extension HomeCore {
         let wasCutOff = isCutOff
         guard
             isolationWatch.update(
-                directory.isFormed ? directory : formerDirectory, leaderReports, now: now)
+                directory.isFormed ? directory : formerDirectory, groups.leaders, now: now)
         else { return }
         post(toEachLoop: .isolation(isolationWatch.isolation), into: &effects)
         guard isCutOff != wasCutOff else { return }
@@ -77,13 +78,13 @@ extension HomeCore {
         guard masterWatch.follow(master), let master else { return }
         proposals.masterAt = nil
         if let shard = directory.databaseZeroShard { growth.affinity.forget(shard) }
-        if hasCaughtUpDirectory {
+        if progress.hasCaughtUpDirectory {
             effects.append(.log(.info, "the Sentinel master is node \(label(master))"))
         }
     }
 
     mutating func watchMaster(now: Instant, into effects: inout [HomeEffect]) {
-        guard directory.level >= ApplyLevel.failover, hasCaughtUpDirectory else { return }
+        guard directory.level >= ApplyLevel.failover, progress.hasCaughtUpDirectory else { return }
         if directory.sentinels.addresses[nodeID] != settings.sentinelAddress,
             directory.nodes[nodeID] != nil, isDue(proposals.sentinelAt, now: now)
         {
@@ -103,16 +104,14 @@ extension HomeCore {
             canServeAsMaster(now: now)
         {
             masterWatch.heard(from: nodeID)
-            for link in links { send(.masterHeartbeat, to: link.node, into: &effects) }
+            peers.broadcast(.masterHeartbeat, into: &effects)
         }
-        guard ledDirectory != nil, needsNewMaster, isDue(proposals.masterAt, now: now),
+        guard groups.ledDirectory != nil, needsNewMaster, isDue(proposals.masterAt, now: now),
             let successor = nextMaster(now: now)
         else { return }
         proposals.masterAt = now
         propose(.switchMaster(to: successor, after: directory.sentinels.epoch), into: &effects)
     }
-
-    private var hasCaughtUpDirectory: Bool { progresses[.directory]?.currentAt != nil }
 
     private var needsNewMaster: Bool {
         guard let master = directory.sentinels.master else { return canChooseFirstMaster }
@@ -131,24 +130,20 @@ extension HomeCore {
     private func verdict(on master: NodeID) -> MasterWatch.Verdict {
         let isStopping = master == nodeID ? drain != nil : gossip.member(master)?.status == .left
         if isStopping { return .down }
-        return masterWatch.verdict(isConnected: master == nodeID || linkBook.open[master] != nil)
+        return masterWatch.verdict(isConnected: master == nodeID || admission.isConnected(master))
     }
 
     /// False on a node that is starting, stopping or cut off. Leader reports outlast an election.
     private func canServeAsMaster(now: Instant) -> Bool {
-        guard drain == nil, standing == .serves, hasCaughtUpDirectory else { return false }
-        return hasReportingLeader(.directory, now: now)
-            || hasReportingLeader(directory.databaseZeroShard ?? .directory, now: now)
+        guard drain == nil, standing == .serves, progress.hasCaughtUpDirectory else { return false }
+        return groups.hasLeader(.directory, now: now)
+            || groups.hasLeader(directory.databaseZeroShard ?? .directory, now: now)
     }
 
     private func canServeClients(_ node: NodeID, now: Instant) -> Bool {
         if node == nodeID { return canServeAsMaster(now: now) }
-        return linkBook.open[node] != nil && gossip.member(node)?.status == .alive
+        return admission.isConnected(node) && gossip.member(node)?.status == .alive
             && node != masterWatch.failedMaster
-    }
-
-    private func hasReportingLeader(_ group: GroupID, now: Instant) -> Bool {
-        leaderReports[group].map { isFresh($0, now) } ?? false
     }
 
     private func standaloneAddress(of node: NodeID) -> Address? {

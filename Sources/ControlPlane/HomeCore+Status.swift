@@ -18,6 +18,7 @@ extension HomeCore {
             )
         }
         let plan = balancePlan(now: now.boot)
+        let activities = telemetry.activities(now: now.boot)
         return ClusterStatus(
             node: nodeID, clusterID: clusterID, name: settings.cluster.name,
             epoch: directory.epoch, level: directory.level, isFormed: directory.isFormed,
@@ -37,23 +38,21 @@ extension HomeCore {
                 ? directory.spreadRules.percentDone : nil,
             warnings: warnings(now: now),
             nodes: nodeStatuses(directory: group.replicas, plan, now: now.boot),
-            directory: ownReports[.directory] == nil && !directory.isCreated ? nil : group,
+            directory: groups.own[.directory] == nil && !directory.isCreated ? nil : group,
             shards: directory.shards.values.map {
                 shardStatus($0.id, desired: $0.replicas, now: now.boot)
             },
-            quarantines: quarantineStatuses(now: now.boot), halts: haltStatuses(now: now.boot),
+            quarantines: quarantines.reported(now: now.boot), halts: haltStatuses(now: now.boot),
             departures: departureStatuses(plan, voters: group.replicas, now: now.boot),
-            movement: movement(plan, now: now.boot), behind: behindStatuses(now: now.boot),
+            movement: movement(plan, now: now.boot),
+            behind: progress.behind(groups, on: nodeID, in: directory, now: now.boot),
             busyKeys: BusyKeys(
-                ofCluster: activities.keys.compactMap {
+                ofCluster: activities.compactMap {
                     // The others lead by now what a lost node has led.
-                    healthByGossip(of: $0) == .alive
-                        ? activity(of: $0, now: now.boot)?.busyKeys : nil
+                    healthByGossip(of: $0.node) == .alive ? $0.activity.busyKeys : nil
                 }),
             loadSources: LoadSources(
-                summing: activities.keys.compactMap {
-                    activity(of: $0, now: now.boot)?.loadSources
-                },
+                summing: activities.compactMap { $0.activity.loadSources },
                 count: LoadSources.shownCount),
             isStopping: drain != nil, proxies: proxyTraffic.proxies(now: now.boot))
     }
@@ -86,7 +85,7 @@ extension HomeCore {
         all += backlogWarnings(now: now.boot).filter { !isFull || $0.code != .queueGrowing }
         all += memory
         for node in directory.nodes.keys
-        where activity(of: node, now: now.boot)?.refusesClients == true {
+        where telemetry.activity(of: node, now: now.boot)?.refusesClients == true {
             all.append(
                 ClusterWarning(
                     .tooManyClients,
@@ -134,10 +133,8 @@ extension HomeCore {
     }
 
     private func credentialWarnings(now: Moment) -> [ClusterWarning] {
-        activities.keys.flatMap { node -> [ClusterWarning] in
-            guard let credentials = activity(of: node, now: now.boot)?.credentials else {
-                return []
-            }
+        telemetry.activities(now: now.boot).flatMap { node, activity -> [ClusterWarning] in
+            guard let credentials = activity.credentials else { return [] }
             var warnings = credentials.warnings.map {
                 ClusterWarning(.suspiciousSetting, "node \(shownName(node)), \($0)")
             }
@@ -172,7 +169,7 @@ extension HomeCore {
 
     private func memoryWarnings(now: Instant) -> [ClusterWarning] {
         let uses = directory.nodes.keys.compactMap { node in
-            memory(of: node, now: now).map { (node: node, use: $0) }
+            telemetry.memory(of: node, now: now).map { (node: node, use: $0) }
         }
         let isRefusing = uses.contains { $0.use.isRefusing }
         guard uses.contains(where: \.use.isScarce) else {
@@ -185,7 +182,7 @@ extension HomeCore {
         }
         return uses.filter(\.use.isScarce).map { node, use in
             let (name, isFull) = (shownName(node), use.isFull || isRefusing)
-            if let backlog = activity(of: node, now: now)?.backlog {
+            if let backlog = telemetry.activity(of: node, now: now)?.backlog {
                 return isFull
                     ? ClusterWarning.memoryFull(on: name, use, backlog: backlog)
                     : ClusterWarning.memoryLow(on: name, use, backlog: backlog)
@@ -204,7 +201,9 @@ extension HomeCore {
         func urgency(_ backlog: Backlog) -> Int {
             backlog.quota?.isFull == true ? -1 : backlog.secondsUntilFull ?? .max
         }
-        let reported = directory.nodes.keys.compactMap { activity(of: $0, now: now)?.backlog }
+        let reported = directory.nodes.keys.compactMap {
+            telemetry.activity(of: $0, now: now)?.backlog
+        }
         var queues: [Backlog] = []
         for backlog in reported.sorted(by: { urgency($0) < urgency($1) })
         where !queues.contains(where: { $0.database == backlog.database && $0.key == backlog.key })
@@ -214,30 +213,24 @@ extension HomeCore {
         return queues.compactMap(ClusterWarning.outlook)
     }
 
-    func memory(of node: NodeID, now: Instant) -> MemoryUse? {
-        memories[node].flatMap {
-            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.use : nil
-        }
-    }
-
     private func haltStatuses(now: Instant) -> [ClusterStatus.HaltStatus] {
         var halts: [ClusterStatus.HaltStatus] = []
         func add(_ group: GroupID, _ member: Member, _ index: LogIndex?) {
             guard !halts.contains(where: { $0.group == group && $0.member == member }) else {
                 return
             }
-            let level = leaderReports[group]?.status.level ?? ApplyLevel.first
+            let level = groups.leaders[group]?.status.level ?? ApplyLevel.first
             halts.append(
                 ClusterStatus.HaltStatus(
                     group: group, member: member, index: index,
                     isOutdated: level > commonLevel(with: member.node) ?? ApplyLevel.first))
         }
-        for (group, own) in ownReports where own.status.hindrance == .halted {
+        for (group, own) in groups.own where own.status.hindrance == .halted {
             add(
                 group, Member(replica: own.status.replica, node: nodeID),
                 own.status.appliedIndex.next)
         }
-        for (group, report) in leaderReports where isFresh(report, now) {
+        for (group, report) in groups.leaders where groups.isFresh(report, now) {
             if report.status.hindrance == .halted {
                 add(
                     group, Member(replica: report.status.replica, node: report.leader),
@@ -250,13 +243,6 @@ extension HomeCore {
         return halts.sorted { ($0.group, $0.member) < ($1.group, $1.member) }
     }
 
-    private func quarantineStatuses(now: Instant) -> [ClusterStatus.QuarantineStatus] {
-        quarantineReports.flatMap { node, report in
-            now.milliseconds(since: report.at) < 3 * settings.quarantineMilliseconds
-                ? report.replicas.map { .init(node: node, replica: $0) } : []
-        }
-    }
-
     private func nodeStatuses(
         directory replicas: [ClusterStatus.ReplicaStatus], _ plan: BalancePlan, now: Instant
     ) -> [ClusterStatus.NodeStatus] {
@@ -267,14 +253,14 @@ extension HomeCore {
         }
         for (id, record) in knownDirectory.nodes { nodes[id] = record.addresses }
         if !directory.removedNodes.contains(nodeID) { nodes[nodeID] = settings.addresses }
-        let (hindrances, growthSettings) = (hindrances(now: now), growthSettings)
+        let (hindrances, growthSettings) = (groups.hindrances(now: now), growthSettings)
         return nodes.map { id, addresses in
             let replica = replicas.first { $0.member.node == id }
             return ClusterStatus.NodeStatus(
                 id: id, addresses: addresses, health: health(of: id),
                 role: replica.map { $0.isVoter ? .voter : .learner } ?? .joining,
-                disk: hindrances[id] ?? .none, activity: activity(of: id, now: now),
-                memory: memory(of: id, now: now),
+                disk: hindrances[id] ?? .none, activity: telemetry.activity(of: id, now: now),
+                memory: telemetry.memory(of: id, now: now),
                 level: commonLevel(with: id) ?? directory.nodes[id]?.level,
                 labels: directory.nodes[id]?.labels ?? NodeLabels(),
                 secondsUntilLost: secondsUntilLost(id, growthSettings),
@@ -284,10 +270,12 @@ extension HomeCore {
         }
     }
 
-    func activity(of node: NodeID, now: Instant) -> NodeActivity? {
-        activities[node].flatMap {
-            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.activity : nil
-        }
+    /// The latest sample of a node's catch-up; `nil` if it has caught up, or doesn't report any.
+    private func catchUpProgress(of node: NodeID, now: Instant) -> CatchUpProgress? {
+        guard healthByGossip(of: node) == .alive,
+            node != nodeID || !progress.work(groups, isMember: clusterID != nil, now: now).isEmpty
+        else { return nil }
+        return laggingNodes.progress(of: node)
     }
 
     private func health(of node: NodeID) -> ClusterStatus.Health {
@@ -309,10 +297,8 @@ extension HomeCore {
     private func shardStatus(
         _ group: GroupID, desired: [Member], now: Instant
     ) -> ClusterStatus.ShardStatus {
-        let own = ownReports[group]?.status
-        let fresh = leaderReports[group].flatMap {
-            now.milliseconds(since: $0.at) < settings.staleReportMilliseconds ? $0.status : nil
-        }
+        let own = groups.own[group]?.status
+        let fresh = groups.fresh(group, now: now)?.status
         let shown = fresh ?? own
         let configuration = shown?.configuration ?? Configuration(voters: desired)
         let leader = knownLeader(of: group, fresh: fresh, own: own)
@@ -334,7 +320,7 @@ extension HomeCore {
         if let own, own.term > fresh.term || own.replica == fresh.replica && !own.isLeader {
             return own.leader?.node
         }
-        return leaderReports[group]?.leader
+        return groups.leaders[group]?.leader
     }
 
     private func replicaStatus(

@@ -187,7 +187,7 @@ extension HomeCore {
 
     /// Why a node can't leave: the directory would keep too few votes.
     func voteObjection(toLeaving node: NodeID, for successor: NodeID?) -> String? {
-        let report = leaderReports[.directory]?.status ?? ownReports[.directory]?.status
+        let report = groups.leaders[.directory]?.status ?? groups.own[.directory]?.status
         let voters = report?.configuration.voters.map(\.node) ?? []
         guard voters.contains(node), voters.count >= Self.leastVoterCount else { return nil }
         let rest = directory.nodes.keys.filter { other in

@@ -23,23 +23,14 @@ package struct HomeCore: ~Copyable {
     package internal(set) var directory = DirectoryState()
     /// What this node's log held when it started: all that is known while no leader says what is committed.
     private(set) var formerDirectory = DirectoryState()
-    /// Nodes that an operator has given up since this one started.
-    var givenUp: [NodeID] = []
-    /// When an operator had shards go on without those, while this node waits to hear how far the others' logs are.
-    var recoveryBeganAt: Instant?
-    var logEnds = SortedMap<NodeID, (ends: [LogEnd], at: Instant)>()
-    /// What this node's loops say of the groups that they host.
-    var ownReports = SortedMap<GroupID, OwnReport>()
-    /// What the leader of each group said last, on whichever node it is.
-    var leaderReports = SortedMap<GroupID, LeaderReport>()
+    var recovery: ForcedRecovery
+    var groups: GroupReports
     var repeatedReports = RepeatedReports()
-    /// How this node's replicas follow their leaders.
-    var progresses = SortedMap<GroupID, ReplicaProgress>()
+    var progress: ProgressTracker
     /// The registrations that this node was asked for while it leads group 0.
     var wishes = SortedMap<NodeID, RegistrationWish>()
     /// When this node, if it leads group 0, last made each kind of proposal.
     var proposals = DirectoryProposals()
-    var directoryLead: DirectoryLead?
     var roster = BootstrapRoster()
     /// As the loops know it.
     var standing = Standing.serves
@@ -55,19 +46,8 @@ package struct HomeCore: ~Copyable {
     var slowLead = SlowLead()
     var masterWatch: MasterWatch
     var isolationWatch: IsolationWatch
-    /// How long the disk takes, by loop, in milliseconds.
-    var diskDelays = SortedMap<Int, Int>()
-    /// What the data takes in memory: of each loop of this node, and of each node, with the time when it said so.
-    var loopMemories = SortedMap<Int, MemoryUse>()
-    var memories = SortedMap<NodeID, (use: MemoryUse, at: Instant)>()
-    var backlogForecast = BacklogForecast()
+    var telemetry: NodeTelemetry
     var laggingNodes = LaggingNodes()
-    var catchUp = CatchUpTracker()
-    var moveRates = MoveRates()
-    /// What each loop of this node did in the last second.
-    var loopActivities: [LoopActivity]
-    /// What the nodes said last, and when.
-    var activities = SortedMap<NodeID, (activity: NodeActivity, at: Instant)>()
     package internal(set) var history = ActivityHistory()
     package internal(set) var proxyTraffic = ProxyTraffic()
     /// This node's data folder, once the shell has measured it.
@@ -75,69 +55,29 @@ package struct HomeCore: ~Copyable {
     /// Set by the shell while it warns that the data directory is a copy which has not caught up.
     package var isOnCopyProbation = false
     var nextComparisonAt: Instant
-    /// When the links, the absent nodes and ``probedPeers`` are worked out again; zero after a change of membership.
-    var nextSurveyAt = Instant.zero
     /// When the shards whose elections this node defers are worked out again.
     var nextDeferralAt = Instant.zero
-    /// The peers whose delays this node measures.
-    var probedPeers: [NodeID] = []
     /// When a tick next does the duties of the metadata leader, which events do too.
     private var nextLeadAt = Instant.zero
-    /// Where this node keeps links to.
-    var links: [PeerLink] = []
-    /// The highest apply level that each other node and this one both know, by the last link to it.
-    var peerLevels = SortedMap<NodeID, UInt16>()
-    /// What the other nodes are shown of this one's starts.
-    var shownStarts = StartHistory()
-    /// Who makes links to this node.
-    var linkBook = LinkBook()
+    var peers: PeerTable
+    var admission = LinkAdmission()
     var nextMinuteAt: Instant
-    /// Another process has this node's identity: whether this one started later, and since when it is known.
-    var conflict: (isOursLater: Bool, since: Instant?)?
-    /// Whether another node has let this process in.
-    var isLetIn = false
     private let process: UInt64
     let startedAt: Instant
-    /// Those of which the loops were told that they don't answer.
-    var absentNodes: [NodeID] = []
-    /// What other nodes have told of the ports of their loops, and when.
-    var loopPorts = SortedMap<NodeID, (ports: [UInt16], at: Instant)>()
     var nextReportAt: Instant
     var nextRegistrationAt: Instant
     var drain: Drain?
-    /// For each loop, its replicas that it must not use any more.
-    var quarantines: [[QuarantinedReplica]]
-    var nextQuarantineReportAt: Instant
-    /// The replicas that nodes must not use, as each node has reported.
-    var quarantineReports = SortedMap<NodeID, QuarantineReport>()
-    /// Changes of parameters and users that clients of this node wait for; the first one is on its way.
-    var parameterChanges: [AwaitedChange] = []
-    var spreadingChanges: [SpreadingChange] = []
-    /// The last change of this node that each other one has said it has.
-    var spreadMarks = SortedMap<NodeID, ParameterChangeMark>()
+    var quarantines: QuarantineTracker
+    var changes: MetadataChangeQueue
     var areUsersCurrent = false
     /// What this node proves itself with, once the shell has said it.
     package var credentials: Credentials?
-    var lastParameterChange: ParameterChangeMark
 
     /// Datagrams that did not open: of another secret, or damaged.
     package private(set) var rejectedDatagramCount = 0
     /// Datagrams and frames whose contents make no sense.
     private var unreadableCount = 0
     package var malformedCount: Int { unreadableCount + gossip.malformedCount }
-
-    /// What a loop said of a group, and which loop it was.
-    struct OwnReport: Sendable {
-        var status: GroupStatus
-        var loop: Int
-    }
-
-    /// What a group's leader said, and when.
-    struct LeaderReport: Sendable {
-        var status: GroupStatus
-        var leader: NodeID
-        var at: Instant
-    }
 
     /// - Parameters:
     ///   - settings: From the configuration.
@@ -177,7 +117,6 @@ package struct HomeCore: ~Copyable {
             now: now.boot)
         process = processSeed
         startedAt = now.boot
-        lastParameterChange = ParameterChangeMark(process: processSeed, number: 0)
         nextReportAt = now.boot
         nextMinuteAt = now.boot.advanced(milliseconds: settings.minuteMilliseconds)
         nextComparisonAt = now.boot
@@ -186,9 +125,17 @@ package struct HomeCore: ~Copyable {
         isolationWatch = IsolationWatch(
             node: known.node, limitMilliseconds: settings.cutOffMilliseconds)
         nextRegistrationAt = now.boot
-        quarantines = Array(repeating: [], count: settings.loopCount)
-        loopActivities = Array(repeating: LoopActivity(), count: settings.loopCount)
-        nextQuarantineReportAt = now.boot
+        let (node, stale) = (known.node, settings.staleReportMilliseconds)
+        peers = PeerTable(node: node)
+        groups = GroupReports(node: node, staleMilliseconds: stale)
+        progress = ProgressTracker(behindMilliseconds: settings.behindMilliseconds)
+        telemetry = NodeTelemetry(
+            node: node, loopCount: settings.loopCount, staleMilliseconds: stale)
+        changes = MetadataChangeQueue(node: node, process: processSeed, settings: settings)
+        recovery = ForcedRecovery(node: node, timeoutMilliseconds: settings.wishMilliseconds)
+        quarantines = QuarantineTracker(
+            node: node, loopCount: settings.loopCount,
+            periodMilliseconds: settings.quarantineMilliseconds, now: now.boot)
     }
 
     mutating func noteUnreadable() { unreadableCount += 1 }
@@ -245,7 +192,9 @@ package struct HomeCore: ~Copyable {
         founding.persisted(now: now.boot, into: &steps)
         carryOut(steps, now: now, into: &effects)
         // Most writes only record a peer's progress, and there is one for each peer every minute.
-        if !steps.isEmpty || shownStarts != founding.identity.starts { updateLinks(into: &effects) }
+        if !steps.isEmpty || peers.shownStarts != founding.identity.starts {
+            updateLinks(into: &effects)
+        }
     }
 
     /// A datagram as it came from the network.
@@ -266,7 +215,7 @@ package struct HomeCore: ~Copyable {
             var news: [GossipEffect] = []
             gossip.receive(datagram: plain, from: source, now: now.boot, into: &news)
             carryOut(news, into: &effects)
-            if nextSurveyAt > .zero { return }
+            guard peers.isSurveyRequested else { return }
         case .founding:
             do throws(DecodingFailure) {
                 let message = try FoundingMessage(decoding: plain)
@@ -313,16 +262,16 @@ package struct HomeCore: ~Copyable {
             receiveReports(reports, from: node, now: now.boot, into: &effects)
         case .sameReports(let checksum):
             guard let reports = repeatedReports.reports(withChecksum: checksum, from: node) else {
-                return send(.reportsWanted, to: node, into: &effects)
+                return peers.send(.reportsWanted, to: node, into: &effects)
             }
             receiveReports(reports, from: node, now: now.boot, into: &effects)
-        case .reportsWanted: send(.reports(ledReports), to: node, into: &effects)
+        case .reportsWanted: peers.send(.reports(groups.led), to: node, into: &effects)
         case .quarantined(let replicas):
             take(replicas, from: node, now: now.boot, into: &effects)
         case .currentReplica(let group, let replica, let configuration):
             learnReplica(group, replica, configuration, from: node, into: &effects)
         case .propose(let command):
-            if ledDirectory != nil { propose(command, into: &effects) }
+            if groups.ledDirectory != nil { propose(command, into: &effects) }
         case .labels(let labels):
             guard !directory.isFormed else { return }
             roster.note(labels, of: node)
@@ -331,24 +280,24 @@ package struct HomeCore: ~Copyable {
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
-        case .question(let number): send(.answer(number), to: node, into: &effects)
+        case .question(let number): peers.send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
         case .condition(
             let delays, let isSlow, let memory, let isLagging, let progress, let refused, let isCopy
         ):
             laggingNodes.note(node, isCopy: isCopy, now: now.boot)
-            linkBook.reports.note(refused, by: node, now: now.boot)
+            admission.noteRefusals(of: refused, by: node, now: now.boot)
             laggingNodes.note(node, isLagging: isLagging, progress: progress, now: now.boot)
             slowNodes.learn(delays, isSlow: isSlow, from: node, now: now.boot)
-            memories[node] = memory.map { (use: $0, at: now.boot) }
+            telemetry.record(memory: memory, of: node, now: now.boot)
         case .activity(let activity): note(activity, of: node, now: now.boot)
         case .loopPorts(let ports): learn(loopPorts: ports, of: node, now: now.boot, into: &effects)
         case .hasChange(let mark):
-            spreadMarks[node] = mark
+            changes.acknowledge(mark, by: node)
             continueParameterChanges(now: now.boot, into: &effects)
         case .goOn(let lost): goOn(without: lost, now: now.boot, into: &effects)
         case .logEnds(let ends):
-            logEnds[node] = (ends, now.boot)
+            recovery.record(ends, of: node, now: now.boot)
             continueRecovery(now: now.boot, into: &effects)
         }
     }
@@ -364,7 +313,7 @@ package struct HomeCore: ~Copyable {
             acknowledgeChanges(since: former, into: &effects)
             (proposals.replicasRestUntil, proposals.leadersRestUntil) = (.zero, .zero)
             repeatedReports.forget(state.removedNodes)
-            nextSurveyAt = .zero
+            peers.requestSurvey()
             followMaster(into: &effects)
             if state.nodes[nodeID] != nil {
                 growth.leavesInOrder = state.departures[nodeID]?.isOrderly == true
@@ -385,8 +334,7 @@ package struct HomeCore: ~Copyable {
         case .formerDirectory(let state): formerDirectory = state
         case .condition(let diskMilliseconds, let memory):
             guard case .loop(let loop) = core else { return }
-            diskDelays[loop] = diskMilliseconds
-            loopMemories[loop] = memory
+            telemetry.record(diskMilliseconds: diskMilliseconds, memory: memory, loop: loop)
             return
         case .activity(let activity):
             guard case .loop(let loop) = core else { return }
@@ -401,17 +349,11 @@ package struct HomeCore: ~Copyable {
             announceCurrentUsers(into: &effects)
         case .quarantines(let replicas):
             guard case .loop(let loop) = core else { return }
-            if quarantines[loop] != replicas { nextQuarantineReportAt = now.boot }
-            quarantines[loop] = replicas
-            // A quarantined replica doesn't report any more that it has stopped leading.
-            ownReports.removeAll { group, report in
-                replicas.contains { $0.group == group && $0.replica == report.status.replica }
-            }
-            if ownReports[.directory] == nil { directoryLead = nil }
+            quarantines.update(replicas, loop: loop, now: now.boot)
+            groups.drop(quarantined: replicas)
         case .replicaDropped(let group, let replica):
-            guard ownReports[group]?.status.replica == replica else { return }
-            ownReports[group] = nil
-            progresses[group] = nil
+            guard groups.drop(replica, of: group) else { return }
+            progress.forget(group)
         case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory,
             .changeDirectoryMembers,
             .transferLeadership, .goOn,
@@ -428,38 +370,19 @@ package struct HomeCore: ~Copyable {
     package mutating func linkUp(
         _ node: NodeID, applyLevel: UInt16, now: Moment, into effects: inout [HomeEffect]
     ) {
-        peerLevels[node] = applyLevel
-        isLetIn = true
-        nextSurveyAt = .zero
+        peers.record(level: applyLevel, of: node)
+        admission.noteAccepted()
+        peers.requestSurvey()
         distanceWatch.reportSoon()
         // It may have started again, with other settings.
         learn(loopPorts: [], of: node, now: now.boot, into: &effects)
         tellLoopPorts(to: node, into: &effects)
-        let reports = ledReports
-        if !reports.isEmpty { send(.reports(reports), to: node, into: &effects) }
+        let reports = groups.led
+        if !reports.isEmpty { peers.send(.reports(reports), to: node, into: &effects) }
         if node == directoryLeader { registerSelf(now: now.boot, into: &effects) }
     }
 
     // MARK: Sending
-
-    func send(_ message: HomeMessage, to node: NodeID, into effects: inout [HomeEffect]) {
-        let body = message.encode(for: peerLevels[node] ?? ApplyLevel.first)
-        effects.append(.frame(to: node, PeerFrame(type: .home, body: body)))
-    }
-
-    /// Sends a message over every link, and encodes it once per level. Peers that understand an `abbreviation` get that.
-    func broadcast(
-        _ message: HomeMessage, abbreviation: HomeMessage? = nil, into effects: inout [HomeEffect]
-    ) {
-        var frames = SortedMap<UInt16, PeerFrame>()
-        for link in links {
-            let level = peerLevels[link.node] ?? ApplyLevel.first
-            let chosen = level >= ApplyLevel.idleShards ? abbreviation ?? message : message
-            let frame = frames[level] ?? PeerFrame(type: .home, body: chosen.encode(for: level))
-            frames[level] = frame
-            effects.append(.frame(to: link.node, frame))
-        }
-    }
 
     mutating func send(
         _ kind: DatagramKind, _ plain: [UInt8], to address: Address,

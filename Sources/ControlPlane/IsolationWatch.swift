@@ -7,7 +7,7 @@ import Topology
 ///
 /// A wrong verdict costs reconnections, never consistency.
 struct IsolationWatch: Sendable {
-    typealias Reports = SortedMap<GroupID, HomeCore.LeaderReport>
+    typealias Reports = SortedMap<GroupID, GroupReports.LeaderReport>
 
     /// A longer gap between updates is this node's own stall.
     private static let stepMilliseconds = 100

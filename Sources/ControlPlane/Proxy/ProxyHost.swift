@@ -110,7 +110,7 @@ package struct ProxyHost: Sendable {
         var status = ProxyUpdate.Status(
             polledAt: polledAt, isCurrent: false, epoch: home.directory.epoch, leaders: leaders)
         if home.standing == .serves, home.directory.isFormed,
-            let currentAt = home.progresses[.directory]?.currentAt
+            let currentAt = home.progress.directoryCurrentAt
         {
             status.isCurrent = now.milliseconds(since: currentAt) < home.settings.behindMilliseconds
         }

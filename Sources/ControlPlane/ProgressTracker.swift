@@ -1,32 +1,46 @@
 import NodeProtocol
 import Primitives
 import Telemetry
+import Topology
 
-/// How this node's replica of a group follows the log of its leader.
+/// Tracks whether this node's replicas have caught up with their leaders. The node is ready only then.
 ///
 /// Time goes in rounds (Ongaro's dissertation, §4.2.1): one ends when the replica has applied all that the leader's log
 /// had when the round began. So a replica that is always a little behind under load counts as caught up, and one that
 /// has hours to catch up does not.
-struct ReplicaProgress: Sendable {
-    var replica: ReplicaID
-    var term: Term
-    /// The end of the leader's log when the round began.
-    var goal: LogIndex
-    var beganAt: Instant
-    /// When the last round began that has ended: the replica has all that the leader had then.
-    var currentAt: Instant?
-}
+///
+/// Invariant: a round counts only for the replica that began it, so a rebuilt replica starts over.
+struct ProgressTracker: Sendable {
+    private struct Round: Sendable {
+        var replica: ReplicaID
+        var term: Term
+        /// The end of the leader's log when the round began.
+        var goal: LogIndex
+        var beganAt: Instant
+        /// When the last round began that has ended: the replica has all that the leader had then.
+        var currentAt: Instant?
+    }
 
-/// Whether this node's replicas have caught up with their leaders: only then is the node ready.
-extension HomeCore {
-    /// Takes note of a new report of this node's replica or of its leader.
-    mutating func noteProgress(of group: GroupID, now: Instant) {
-        guard let own = ownReports[group]?.status, let report = leaderReports[group],
-            isFresh(report, now), report.status.term >= own.term
+    private let behindMilliseconds: Int
+    private var rounds = SortedMap<GroupID, Round>()
+    private var catchUp = CatchUpTracker()
+
+    init(behindMilliseconds: Int) { self.behindMilliseconds = behindMilliseconds }
+
+    /// The last time at which the local metadata is known to have been current.
+    var directoryCurrentAt: Instant? { rounds[.directory]?.currentAt }
+    var hasCaughtUpDirectory: Bool { directoryCurrentAt != nil }
+
+    mutating func forget(_ group: GroupID) { rounds[group] = nil }
+
+    /// Called after each report of the group's local replica or of its leader.
+    mutating func update(_ group: GroupID, from groups: GroupReports, now: Instant) {
+        guard let own = groups.own[group]?.status, let report = groups.fresh(group, now: now),
+            report.status.term >= own.term
         else { return }
         var progress =
-            progresses[group].flatMap { $0.replica == own.replica ? $0 : nil }
-            ?? ReplicaProgress(
+            rounds[group].flatMap { $0.replica == own.replica ? $0 : nil }
+            ?? Round(
                 replica: own.replica, term: report.status.term, goal: report.status.lastIndex,
                 beganAt: report.at)
         if progress.term != report.status.term {
@@ -44,50 +58,42 @@ extension HomeCore {
             progress.goal = report.status.lastIndex
             progress.beganAt = report.at
         }
-        progresses[group] = progress
+        assert(progress.replica == own.replica, "a round of replica \(progress.replica)")
+        rounds[group] = progress
     }
 
     /// A replica that a split has just made is as far as its parent: the node stays ready.
-    mutating func inheritProgress(_ child: GroupStatus, now: Instant) {
+    mutating func inherit(_ child: GroupStatus) {
         guard child.group.isChild, child.appliedIndex > .zero,
-            let currentAt = progresses.compactMap({ group, progress in
+            let currentAt = rounds.compactMap({ group, progress in
                 group.family == child.group.family ? progress.currentAt : nil
             }).max()
         else { return }
-        progresses[child.group] = ReplicaProgress(
+        rounds[child.group] = Round(
             replica: child.replica, term: child.term, goal: child.appliedIndex, beganAt: currentAt,
             currentAt: currentAt)
     }
 
     /// Measures this node's catch-up; called once a second.
-    mutating func sampleCatchUp(now: Instant) -> CatchUpProgress? {
-        let work = catchUpWork(now: now)
+    mutating func sample(_ groups: GroupReports, isMember: Bool, now: Instant) -> CatchUpProgress? {
+        let work = work(groups, isMember: isMember, now: now)
         return catchUp.sample(work, now: now)
     }
 
-    /// The latest sample of a node's catch-up; `nil` if it has caught up, or doesn't report any.
-    func catchUpProgress(of node: NodeID, now: Instant) -> CatchUpProgress? {
-        guard let progress = laggingNodes.progress(of: node), healthByGossip(of: node) == .alive,
-            node != nodeID || !catchUpWork(now: now).isEmpty
-        else { return nil }
-        return progress
-    }
-
-    /// Unlike ``behindStatuses(now:)``, this includes learners, and replicas that have had no leader since the start.
-    private func catchUpWork(now: Instant) -> [CatchUpTracker.Work] {
-        if clusterID != nil, ownReports.isEmpty {
+    /// Unlike ``behind(_:on:in:now:)``, this includes learners, and replicas that have had no leader since the start.
+    func work(_ groups: GroupReports, isMember: Bool, now: Instant) -> [CatchUpTracker.Work] {
+        if isMember, groups.own.isEmpty {
             return [.init(group: .directory, progress: CatchUpProgress(.waiting), isActive: false)]
         }
-        return ownReports.compactMap { group, own in
+        return groups.own.compactMap { group, own in
             let status = own.status
             if let snapshot = status.snapshotProgress {
                 return .init(group: group, progress: snapshot, isActive: snapshot.done > 0)
             }
             guard status.hindrance == .none else { return nil }
-            let leader = leaderReports[group].flatMap { isFresh($0, now) ? $0.status : nil }
-            if let progress = progresses[group], progress.replica == status.replica,
-                let currentAt = progress.currentAt,
-                leader == nil || now.milliseconds(since: currentAt) < settings.behindMilliseconds
+            let leader = groups.fresh(group, now: now)?.status
+            if let lag = lagMilliseconds(of: status, now: now),
+                leader == nil || lag < behindMilliseconds
             {
                 return nil
             }
@@ -102,26 +108,30 @@ extension HomeCore {
 
     /// This node's replicas that lack what their leaders have had for a while. One that has no vote yet is still
     /// being built, and one that is halted is reported as such.
-    func behindStatuses(now: Instant) -> [ClusterStatus.BehindStatus] {
-        ownReports.compactMap { group, own in
+    func behind(_ groups: GroupReports, on node: NodeID, in directory: DirectoryState, now: Instant)
+        -> [ClusterStatus.BehindStatus]
+    {
+        groups.own.compactMap { group, own in
             let status = own.status
             // Right after its start a replica may not have heard the leader yet that others report.
-            let hasLeader =
-                status.leader != nil || leaderReports[group].map { isFresh($0, now) } ?? false
-            guard hasLeader, status.hindrance != .halted,
+            guard status.leader != nil || groups.hasLeader(group, now: now),
+                status.hindrance != .halted,
                 group == .directory
                     || status.configuration.hasVote(status.replica)
-                        && directory.shards[group]?.replica(on: nodeID) == status.replica
+                        && directory.shards[group]?.replica(on: node) == status.replica
             else { return nil }
-            if let progress = progresses[group], progress.replica == status.replica,
-                let currentAt = progress.currentAt,
-                now.milliseconds(since: currentAt) < settings.behindMilliseconds
-            {
+            if let lag = lagMilliseconds(of: status, now: now), lag < behindMilliseconds {
                 return nil
             }
-            let last = leaderReports[group]?.status.lastIndex
+            let last = groups.leaders[group]?.status.lastIndex
             return ClusterStatus.BehindStatus(
                 group: group, entryCount: last.map { UInt64(max(0, $0 - status.appliedIndex)) })
         }
+    }
+
+    /// The time since the replica was last current; `nil` if it never was.
+    private func lagMilliseconds(of own: GroupStatus, now: Instant) -> Int? {
+        guard let round = rounds[own.group], round.replica == own.replica else { return nil }
+        return round.currentAt.map { now.milliseconds(since: $0) }
     }
 }
