@@ -61,24 +61,9 @@ extension CommandExecutor {
         _ call: ScriptCall, _ program: LuaProgram, _ request: borrowing Request, isRead: Bool,
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
-        let isOfReplicaPort =
-            isRead && !call.flags.contains(.noWrites) && ScriptRights.isOfReplicaPort(request[0])
-        if isOfReplicaPort, call.flags.contains(.areDeclared) { throw .readOnlyReplica }
-        var script = ScriptRun(
-            seed: SplitMix64.mix(ScriptSeed.find(in: request[0]) ?? context.seed),
-            mayWrite: !isRead && !call.flags.contains(.noWrites),
-            lacksMemory: try call.admit(asRead: isRead, context),
-            counts: !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept),
-            isMeasured: !reply.isDiscarding && !isForReceiptOnly && !isForOnceOnly,
-            rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
-            before: (context.madeByteCount, context.storedByteCount))
-        script.isOfReplicaPort = isOfReplicaPort
-        if context.scriptTerms.isMemoryFull, call.declaresNeedOfMemory {
-            script.tally = QueueTally()
-        }
+        var script = try admit(call, request, isRead: isRead, on: machine, context, reply)
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
-        let isResumed = continuation.script != nil
-        if isResumed {
+        if continuation.script != nil {
             resume(&script)
         } else {
             script.time = time(ofRead: isRead, on: machine, context)
@@ -86,46 +71,25 @@ extension CommandExecutor {
                 machine.discovery = KeyDiscovery()
                 if context.madeBeforeTransaction == nil { machine.heldCalls = ScriptTrace() }
             }
-        }
-        if !isResumed, script.canRollBack {
             // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
             if isOptional, reply.isDiscarding || context.inlineWork == .max {
                 context.seed = script.seed
                 return reply.error(CommandError.lostRead.text)
             }
-            // The limit was chosen before the entry's earlier writes.
-            let (limit, grown) = (
-                context.scriptTerms.memoryLimit, script.mayWrite ? context.grownByteCount : 0
-            )
-            context.scriptMemoryLeft = max(
-                smallScriptByteCount, limit &- max(0, grown))
-            if script.mayWrite, let allowance = context.scriptTerms.allowance {
-                let allowed = max(0, allowance &+ request.bytes.count &- max(0, grown))
-                script.withheldByteCount = max(0, context.scriptMemoryLeft &- allowed)
-                context.scriptMemoryLeft &-= script.withheldByteCount
-            }
+            if script.canRollBack { Self.limitMemory(of: &script, request, &context) }
         }
-        let limit = Int(context.scriptTerms.workLimit)
-        var job = LuaEngine.Job(
-            program, function: call.function, keyCount: call.keyCount, seed: script.seed,
-            workLimit: limit)
-        if let rights = script.rights {
-            job.check = { [level = machine.level] in Self.check($0, by: rights, at: level) }
-        }
-        if script.canRollBack {
-            (job.memoryLimit, job.endsAtLongReply) = (context.scriptTerms.memoryLimit, true)
-        }
-        if machine.level >= ApplyLevel.garbageCollection { job.garbage = .collected }
+        var job = Self.makeJob(call, program, for: script, level: machine.level, context)
+        if script.canRollBack { job.memoryLimit = context.scriptTerms.memoryLimit }
         if context.inlineWork < .max {
-            let left = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
+            let left = context.inlineWork(after: request)
             guard left > 0 else {
                 if isOptional { throw abandon(script, on: machine, &context) }
                 return suspend(script, CallTranscript(), on: machine, &context)
             }
             job.inlineWorkLimit = left / ScriptTerms.workOfUnit
         }
+        let (limit, mayWait, lua) = (job.workLimit, context.mayWait, lua)
         plantFault(in: &job)
-        let (mayWait, lua) = (context.mayWait, lua)
         // A replica of an earlier release knows no command of a later level.
         lua.level = max(machine.level, ApplyLevel.scripts)
         (context.mayWait, context.isInScript) = (false, true)
@@ -140,83 +104,138 @@ extension CommandExecutor {
             if isOptional { throw abandon(script, on: machine, &context) }
             return suspend(script, transcript, on: machine, &context)
         }
+        let charged = min(work, limit) * ScriptTerms.workOfUnit
+        guard try conclude(script, ending, work: charged, request, on: machine, &context, &reply)
+        else { return }
+        record(
+            script, call, request, isRead: isRead, hasFailed: reply.errorCount != errorCount,
+            context)
+        (context.report.hits, context.report.misses) = (script.hits, script.misses)
+        (context.report.work, context.report.commonWork) = (charged, charged)
+        if ending != .answered {
+            throw abortError(of: script, call, ending, job, workLimit: limit, in: context.database)
+        }
+    }
+
+    /// Checks the script's flags against the request, and returns the initial state of its run.
+    @inline(__always)
+    private mutating func admit(
+        _ call: ScriptCall, _ request: borrowing Request, isRead: Bool, on machine: StateMachine,
+        _ context: borrowing ExecutionContext, _ reply: borrowing ReplyWriter
+    ) throws(CommandError) -> ScriptRun {
+        let isOfReplicaPort =
+            isRead && !call.flags.contains(.noWrites) && ScriptRights.isOfReplicaPort(request[0])
+        if isOfReplicaPort, call.flags.contains(.areDeclared) { throw .readOnlyReplica }
+        let counts = !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept)
+        var script = ScriptRun(
+            seed: SplitMix64.mix(ScriptSeed.find(in: request[0]) ?? context.seed),
+            mayWrite: !isRead && !call.flags.contains(.noWrites),
+            lacksMemory: try call.admit(asRead: isRead, context), counts: counts,
+            isMeasured: !reply.isDiscarding && !isForReceiptOnly && !isForOnceOnly,
+            rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
+            before: (context.madeByteCount, context.storedByteCount))
+        script.isOfReplicaPort = isOfReplicaPort
+        if context.scriptTerms.isMemoryFull, call.declaresNeedOfMemory {
+            script.tally = QueueTally()
+        }
+        return script
+    }
+
+    /// Sets what the script may allocate, and withholds the part that needs a ``ScriptGrant``.
+    @inline(__always)
+    private static func limitMemory(
+        of script: inout ScriptRun, _ request: borrowing Request, _ context: inout ExecutionContext
+    ) {
+        // The limit was chosen before the entry's earlier writes.
+        let grown = script.mayWrite ? max(0, context.grownByteCount) : 0
+        context.scriptMemoryLeft = max(
+            smallScriptByteCount, context.scriptTerms.memoryLimit &- grown)
+        guard script.mayWrite, let allowance = context.scriptTerms.allowance else { return }
+        let allowed = max(0, allowance &+ request.bytes.count &- grown)
+        script.withheldByteCount = max(0, context.scriptMemoryLeft &- allowed)
+        context.scriptMemoryLeft &-= script.withheldByteCount
+    }
+
+    /// The Lua job of a run or a trial run, with the default memory limit and no inline work limit.
+    @inline(__always)
+    static func makeJob(
+        _ call: ScriptCall, _ program: LuaProgram, for script: borrowing ScriptRun, level: UInt16,
+        _ context: borrowing ExecutionContext
+    ) -> LuaEngine.Job {
+        var job = LuaEngine.Job(
+            program, function: call.function, keyCount: call.keyCount, seed: script.seed,
+            workLimit: Int(context.scriptTerms.workLimit))
+        if let rights = script.rights { job.check = { check($0, by: rights, at: level) } }
+        job.endsAtLongReply = script.canRollBack
+        if level >= ApplyLevel.garbageCollection { job.garbage = .collected }
+        return job
+    }
+
+    /// Commits or rolls back a script that has ended after `work`.
+    ///
+    /// - Returns: Whether the run counts. If not, the request runs again, with borrowed keys or under a ``ScriptGrant``.
+    /// - Throws: The refusal of ``KeyOwnership`` or of the ``QueueReserve``.
+    @inline(__always)
+    private mutating func conclude(
+        _ script: ScriptRun, _ ending: LuaEngine.Ending, work: Int, _ request: borrowing Request,
+        on machine: StateMachine, _ context: inout ExecutionContext, _ reply: inout ReplyWriter
+    ) throws(CommandError) -> Bool {
         if machine.checksOwnership {
             if scriptTrace.isOn, context.madeBeforeTransaction == nil {
                 scriptTrace.release(&machine.heldCalls, isFinal: machine.discovery.miss == nil)
             }
             if machine.discovery.miss != nil {
-                context.report.work = min(work, limit) * ScriptTerms.workOfUnit
-                return try detour(script, on: machine, &context, &reply)
+                context.report.work = work
+                try detour(script, on: machine, &context, &reply)
+                return false
             }
         }
         if ending != .answered, context.isScriptRefused, let refusal = machine.scriptRefusal {
             end(script, isAborted: true, on: machine, &context)
-            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
+            context.report.work = work
             lua.messages.removeAll()
             throw refusal
         }
         if ending == .answered, script.tally?.isAllowed(in: context.scriptTerms.memory) == false {
-            context.report.work = min(work, limit) * ScriptTerms.workOfUnit
-            context.report.commonWork = context.report.work
+            (context.report.work, context.report.commonWork) = (work, work)
             throw refuseReserve(to: script, request, on: machine, &context)
         }
         let needsGrant =
             ending == .outOfMemory && context.scriptMemoryLeft < 0 && script.withheldByteCount > 0
         end(script, isAborted: ending != .answered, on: machine, &context)
-        if needsGrant { return awaitGrant(&context) }
+        if needsGrant { awaitGrant(&context) }
+        return !needsGrant
+    }
+
+    /// Adds a concluded run to this event loop's statistics, key samples and memory forecast.
+    @inline(__always)
+    private mutating func record(
+        _ script: borrowing ScriptRun, _ call: ScriptCall, _ request: borrowing Request,
+        isRead: Bool,
+        hasFailed: Bool, _ context: borrowing ExecutionContext
+    ) {
         if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
             sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
         }
         if !isRead, script.counts, context.scriptTerms.memory != .full {
-            forecast(request, grownBefore: script.before.made + script.before.stored, context)
+            forecast(script, request, context)
         }
-        if script.hasSeenError, reply.errorCount != errorCount { calls.caughtErrors.notePassedOn() }
+        if script.hasSeenError, hasFailed { calls.caughtErrors.notePassedOn() }
         if !isRead, script.isMeasured {
             calls.scriptLookups.hits &+= script.hits
             calls.scriptLookups.misses &+= script.misses
         }
         if !script.counts { lua.messages.removeAll() }
-        (context.report.hits, context.report.misses) = (script.hits, script.misses)
-        context.report.work = min(work, limit) * ScriptTerms.workOfUnit
-        context.report.commonWork = context.report.work
-        if ending != .answered, script.counts, script.canRollBack {
-            noteAbort(of: call, ending, in: context.database)
-        }
-        switch ending {
-        case .answered, .suspended: break
-        case .interrupted: throw CommandError("ERR Script killed by user with SCRIPT KILL...")
-        case .outOfWork: throw ended("done \(limit) units of work (script-work-limit)", script)
-        case .outOfMemory:
-            throw ended(
-                script.canRollBack
-                    ? "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, by maxmemory and the nodes' free memory, and "
-                        + (job.garbage == .kept
-                            ? "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
-                            : "1280 MiB for Lua values")
-                    : "taken \(LuaEngine.memoryLimit >> 20) MiB of memory", script)
-        }
     }
 
     @inline(__always)
-    private mutating func forecast(
-        _ request: borrowing Request, grownBefore: Int, _ context: borrowing ExecutionContext
+    mutating func forecast(
+        _ script: borrowing ScriptRun, _ request: borrowing Request,
+        _ context: borrowing ExecutionContext
     ) {
+        let grownBefore = script.before.made + script.before.stored
         scriptForecast.record(
             context.grownByteCount - grownBefore, of: request[1], now: present.boot)
-    }
-
-    /// Rolls back a script that has turned out to have no claim to the ``QueueReserve``.
-    @inline(never)
-    private mutating func refuseReserve(
-        to script: borrowing ScriptRun, _ request: borrowing Request, on machine: StateMachine,
-        _ context: inout ExecutionContext
-    ) -> CommandError {
-        if script.counts {
-            forecast(request, grownBefore: script.before.made + script.before.stored, context)
-        }
-        end(script, isAborted: true, on: machine, &context)
-        lua.messages.removeAll()
-        return .outOfMemory
     }
 
     @inline(__always)
@@ -333,7 +352,7 @@ extension CommandExecutor {
         lua.resume(suspended.transcript)
     }
 
-    private mutating func end(
+    mutating func end(
         _ script: borrowing ScriptRun, isAborted: Bool, on machine: StateMachine,
         _ context: inout ExecutionContext
     ) {
@@ -394,19 +413,33 @@ extension CommandExecutor {
         return (denial == nil, work / ScriptTerms.workOfUnit)
     }
 
+    /// The error of a script that was killed or has reached a limit. The replica with the client also logs it.
     @inline(never)
-    private mutating func noteAbort(
-        of call: ScriptCall, _ ending: LuaEngine.Ending, in database: DatabaseID
-    ) {
-        let cause =
-            ending == .outOfWork
-            ? "script-work-limit" : ending == .outOfMemory ? "its memory limit" : "SCRIPT KILL"
-        let name = String(decoding: call.source.id.digits, as: UTF8.self)
-        abortWarning =
-            "script \(name) in \(database.prose) was aborted by \(cause), and changed nothing"
-    }
-
-    private func ended(_ cause: String, _ script: ScriptRun) -> CommandError {
+    private mutating func abortError(
+        of script: ScriptRun, _ call: ScriptCall, _ ending: LuaEngine.Ending, _ job: LuaEngine.Job,
+        workLimit: Int, in database: DatabaseID
+    ) -> CommandError {
+        if script.counts, script.canRollBack {
+            let cause =
+                ending == .outOfWork
+                ? "script-work-limit" : ending == .outOfMemory ? "its memory limit" : "SCRIPT KILL"
+            let name = String(decoding: call.source.id.digits, as: UTF8.self)
+            abortWarning =
+                "script \(name) in \(database.prose) was aborted by \(cause), and changed nothing"
+        }
+        let cause: String
+        switch ending {
+        case .answered, .suspended: preconditionFailure("the script was not aborted")
+        case .interrupted: return CommandError("ERR Script killed by user with SCRIPT KILL...")
+        case .outOfWork: cause = "done \(workLimit) units of work (script-work-limit)"
+        case .outOfMemory where script.canRollBack:
+            cause =
+                "reached its memory limit: at most \(job.memoryLimit >> 20) MiB, by maxmemory and the nodes' free memory, and "
+                + (job.garbage == .kept
+                    ? "1280 MiB for Lua values, garbage included (join many strings with table.concat)"
+                    : "1280 MiB for Lua values")
+        case .outOfMemory: cause = "taken \(LuaEngine.memoryLimit >> 20) MiB of memory"
+        }
         let outcome =
             script.hasWritten && !script.canRollBack
             ? "What it has written in its \(script.callCount) commands stays"
@@ -575,8 +608,7 @@ extension CommandExecutor {
                 throw .noReplicas
             }
             if script.lacksMemory, row.needsMemory {
-                guard context.scriptTerms.memory.isReserve else { throw .outOfMemory }
-                if script.tally == nil { script.tally = QueueTally() }
+                try script.drawOnReserve(context.scriptTerms.memory)
             }
         }
         if row.isBlocking, row.isOfStreams, table.mayWait(request, index) {
@@ -665,19 +697,6 @@ extension CommandExecutor {
         }
     }
 
-    @inline(never)
-    private mutating func write(
-        _ row: Int, _ request: borrowing Request, for tally: inout QueueTally?,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
-    ) {
-        let (keys, database, now) = (table.rows[row].keys, context.database, context.now)
-        let before = machine.queueSizes(of: request, keys, in: database, now: now)
-        write(row, request, on: machine, &context, into: &reply)
-        guard !context.report.isSuspended else { return }
-        let after = machine.queueSizes(of: request, keys, in: database, now: now)
-        tally?.record(table.rows[row], before: before, after: after)
-    }
-
     /// The commands of the node that a shard can answer too.
     private static func answer(
         _ command: SessionCommand, _ request: borrowing Request,
@@ -713,6 +732,14 @@ private var memoryOfMessage: Int { 512 }
 private var smallScriptByteCount: Int { 64 << 10 }
 private var inlineGrowthByteCount: Int { 1 << 20 }
 private let keptRightsLimit = 1024
+
+extension ExecutionContext {
+    /// The ``inlineWork`` that remains for a script once its request is passed to Lua.
+    @inline(__always)
+    func inlineWork(after request: borrowing Request) -> Int {
+        inlineWork &- request.count &* workOfWord &- request.bytes.count
+    }
+}
 
 extension ReplyWriter {
     /// The reply of `TIME`.

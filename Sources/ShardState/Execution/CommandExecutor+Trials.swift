@@ -50,7 +50,7 @@ extension CommandExecutor {
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Trial? {
         (context.level, context.inlineWork) = (machine.level, min(context.inlineWork, trialWork))
-        let inlineWork = context.inlineWork &- request.count &* workOfWord &- request.bytes.count
+        let inlineWork = context.inlineWork(after: request)
         guard inlineWork > 0, let call = try? ScriptCall(form, request, in: &machine.scripts),
             call.evaluated.map({ machine.scripts.isRecentlyUsed($0) }) ?? true,
             let lacksMemory = try? call.admit(asRead: false, context),
@@ -63,13 +63,7 @@ extension CommandExecutor {
                 seed: context.seed, mayWrite: !call.flags.contains(.noWrites),
                 lacksMemory: lacksMemory, counts: true, isMeasured: false,
                 rights: rights(in: request[0]), canRollBack: true, before: (0, 0)))
-        var job = LuaEngine.Job(
-            program, function: call.function, keyCount: call.keyCount, seed: context.seed,
-            workLimit: Int(context.scriptTerms.workLimit))
-        if let rights = trial.script.rights {
-            job.check = { [level = machine.level] in Self.check($0, by: rights, at: level) }
-        }
-        (job.endsAtLongReply, job.garbage) = (true, .collected)
+        var job = Self.makeJob(call, program, for: trial.script, level: machine.level, context)
         // Keeping only the draws that lead to no write would bias the script against writing.
         job.refusesDraws = true
         job.inlineWorkLimit = inlineWork / ScriptTerms.workOfUnit

@@ -1,7 +1,6 @@
 import Commands
 import Keyspace
 import Primitives
-import RESP
 
 /// What a script that runs in the ``QueueReserve`` has done to queues. One script may enqueue or fetch, so it is judged by its effect.
 ///
@@ -29,21 +28,5 @@ struct QueueTally {
     /// Whether the script may keep its writes.
     func isAllowed(in memory: ScriptTerms.Memory) -> Bool {
         surplus <= 0 && (memory == .reserve || !hasStored || hasTaken)
-    }
-}
-
-extension StateMachine {
-    /// The sizes of a request's keys.
-    @inline(never)
-    func queueSizes(
-        of request: borrowing Request, _ keys: KeyPositions, in database: DatabaseID, now: Int64
-    ) -> [QueueSize] {
-        var sizes: [QueueSize] = []
-        withKeyspace(of: database) { keyspace in
-            for index in keys.indices(in: request) ?? [] {
-                sizes.append(keyspace.queueSize(of: request[index], now: now))
-            }
-        }
-        return sizes
     }
 }
