@@ -238,7 +238,7 @@ extension Replicas {
         services.statistics.boundReads += 1
         var operation = PendingOperation(
             ticket: services.connections.reserveReply(for: requester), location: location)
-        operation.readFloor = shards[shard].machine?.scriptClock.lastRead ?? 0
+        operation.readFloor = shards[shard].machine?.lastReadScriptTime ?? 0
         let last = services.connections[requester.session].lastWrite(to: shard)
         if hasLease, last > shards[shard].resolvedOperation {
             if let part = partlyApplied.firstIndex(where: { $0.holds(last, of: shard) }) {
@@ -357,7 +357,7 @@ extension Replicas {
         var context = context
         services.executor.prepare(&context, forReadAt: read.location, isLast: isLast)
         context.present = max(context.now, present)
-        if read.readFloor != 0 { shards[shard].ownedMachine.scriptClock.readFloor = read.readFloor }
+        if read.readFloor != 0 { shards[shard].ownedMachine.setScriptReadFloor(read.readFloor) }
         _ = answer(
             kept: bytes.span.extracting(read.read), at: read.location, on: shard, &context,
             for: read.ticket, isBound: true, isFollowed: isFollowed, now: now, using: &services)
@@ -456,7 +456,7 @@ extension Replicas {
                 read.ticket, slot: read.location.slot, of: index, now: now, using: &services)
         }
         var operation = PendingOperation(ticket: read.ticket, location: read.location)
-        operation.readFloor = shards[index].machine?.scriptClock.lastRead ?? 0
+        operation.readFloor = shards[index].machine?.lastReadScriptTime ?? 0
         let number = shards[index].appendRead(read.request.span, operation)
         if let session = services.connections.session(read.ticket.session) {
             services.connections[session].noteWrite(number, to: index)

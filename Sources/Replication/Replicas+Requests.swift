@@ -405,7 +405,7 @@ extension Replicas {
     /// Logs the present in microseconds: once per batch, and again after a read-only script, whose time the next script must pass.
     private mutating func appendScriptTime(to shard: ShardIndex, using services: inout LoopServices)
     {
-        let lastRead = shards[shard].machine?.scriptClock.lastRead ?? 0
+        let lastRead = shards[shard].machine?.lastReadScriptTime ?? 0
         guard shards[shard].open.scriptTime <= lastRead else { return }
         let present = ScriptClock.microseconds(
             stamp: shards[shard].view.present, now: services.executor.present)

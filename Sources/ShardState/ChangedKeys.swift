@@ -59,27 +59,3 @@ package struct ChangedKeys {
         return hashes.indices.filter { isFirst[$0] }.map { hashes[$0] }
     }
 }
-
-/// Whoever has changed something while there were waiters takes the changes at once, or forgets them: others would take
-/// them for theirs.
-extension StateMachine {
-    package func mayWait(for key: UInt64) -> Bool {
-        waiters.mayWait(for: key) || local?.waitingReads.mayWait(for: key) == true
-    }
-
-    package func takeChanges(in database: DatabaseID) -> ChangedKeys {
-        guard let number = database.number else { return takeChanges(of: &keyspace, in: database) }
-        return takeChanges(of: &numberedDatabases[number].keyspace, in: database)
-    }
-
-    package func forgetChanges(in database: DatabaseID) {
-        guard let number = database.number else { return keyspace.changes.end() }
-        numberedDatabases[number].keyspace.changes.end()
-    }
-
-    package func takeChanges(of keyspace: inout Keyspace, in database: DatabaseID) -> ChangedKeys {
-        defer { keyspace.changes.end() }
-        return keyspace.changes.isEmpty
-            ? ChangedKeys() : ChangedKeys(keyspace.changes, in: database, where: mayWait)
-    }
-}

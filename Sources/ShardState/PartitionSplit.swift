@@ -9,7 +9,7 @@ struct PartitionSplit {
     init() {}
 
     /// Call it before `parent` gives any database away. The split of spread keys covers database 0's partitions.
-    init(of parent: StateMachine) {
+    init(of parent: ReplicatedState) {
         guard parent.level >= ApplyLevel.numberedStreams else { return }
         for (number, database) in parent.numberedDatabases.enumerated()
         where database.keyspace.partitionCount > 0 && (number > 0 || !parent.spreadRules.isActive) {
@@ -20,7 +20,7 @@ struct PartitionSplit {
     var isDone: Bool { remaining.isEmpty }
 
     /// Works on about `keyCount` keys.
-    mutating func advance(_ parent: StateMachine, _ child: StateMachine, keyCount: Int) {
+    mutating func advance(_ parent: ReplicatedState, _ child: ReplicatedState, keyCount: Int) {
         guard let (number, split) = remaining.last else { return }
         // A child with the database's slot has taken its whole table, and returns the parent's partitions.
         let isChildHome = DatabaseID.whole(number).slot.map(child.slots.serves) == true

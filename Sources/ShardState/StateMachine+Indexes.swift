@@ -49,12 +49,4 @@ extension StateMachine {
         return numberedDatabases[number].keyspace.searchIndex(named: request.copy(1))?.isBuilt
             == false
     }
-
-    /// See ``IndexUse/prefixes(of:in:level:)``.
-    func indexedPrefixes(of request: borrowing Request, _ use: IndexUse, in database: DatabaseID)
-        -> [[UInt8]]
-    {
-        guard let number = database.number else { return [] }
-        return use.prefixes(of: request, in: numberedDatabases[number].keyspace, level: level)
-    }
 }

@@ -112,8 +112,8 @@ struct EntryApplier {
         _ services: inout some Services
     ) -> ExecutionContext {
         var context = suspended.context
-        machine.heldNotifications.release(
-            to: &local.audience, in: context.database, work: &services.executor.workInTurn)
+        machine.releaseNotifications(
+            to: local, in: context.database, work: &services.executor.workInTurn)
         // The last blocked read may have ended meanwhile.
         if !machine.hasWaiters { machine.forgetChanges(in: context.database) }
         var frame = RequestFrame()

@@ -12,7 +12,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// Runs a read, which may be a transaction that only reads; its reply goes to ``writer``.
     /// `session` is `nil` if the client is not here.
     mutating func read(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         executor.beginCall(row)
@@ -25,7 +25,7 @@ extension ExecutionServices where Self: ~Copyable {
 
     /// The same for a write of an entry.
     mutating func write(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         executor.beginCall(row)
@@ -40,7 +40,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// it starts, so a script or transaction is never cut off.
     @inline(never)
     private mutating func writeWithinBudget(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         let (database, terms) = (context.database, context.scriptTerms)
@@ -92,7 +92,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// - Returns: Whether the request may use memory. A transaction that has run a command before the grant always may.
     @inline(never)
     private mutating func adoptGrant(
-        of machine: StateMachine, for request: borrowing Request, grownBefore: Int,
+        of machine: ReplicatedState, for request: borrowing Request, grownBefore: Int,
         _ context: inout ExecutionContext
     ) -> Bool {
         guard let grant = machine.grant else { return true }
@@ -111,7 +111,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// - Returns: The command's row; `nil` when the request is none that this release knows.
     @inline(__always)
     mutating func writeLogged(
-        _ request: borrowing Request, row: Int, on machine: StateMachine,
+        _ request: borrowing Request, row: Int, on machine: ReplicatedState,
         _ context: inout ExecutionContext,
         for session: SessionIndex?
     ) -> Int? {
@@ -157,7 +157,8 @@ extension ExecutionServices where Self: ~Copyable {
     /// Runs the commands of a transaction, unless a watched key has changed. An error of one is its reply, and the
     /// others run.
     private mutating func runTransaction(
-        _ request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext,
+        _ request: borrowing Request, on machine: ReplicatedState,
+        _ context: inout ExecutionContext,
         for session: SessionIndex?, isWrite: Bool = false, comparesWatched: Bool = true,
         refusal: CommandError? = nil
     ) {
@@ -199,7 +200,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// Runs the commands and keeps their replies. A replica without the client writes the same ones.
     private mutating func run(
         _ once: OnceCommand, _ queued: Range<Int>, of request: borrowing Request,
-        on machine: StateMachine, _ context: inout ExecutionContext, for session: SessionIndex?
+        on machine: ReplicatedState, _ context: inout ExecutionContext, for session: SessionIndex?
     ) throws(CommandError) {
         let (version, isDiscarding) = (writer.version, writer.isDiscarding)
         if isDiscarding {
@@ -219,7 +220,7 @@ extension ExecutionServices where Self: ~Copyable {
         if !context.report.isSuspended, context.report.wait == nil,
             machine.transactionUndo?.hasAbortedScript != true
         {
-            try machine.write(keep, request, isHeard: machine.hasWaiters, &context, &writer)
+            try machine.writeForWaiters(keep, request, &context, &writer)
         }
         writer.version = version
         if isDiscarding {
@@ -230,7 +231,7 @@ extension ExecutionServices where Self: ~Copyable {
 
     /// - Throws: The error of the first condition that doesn't hold, such as `LOCK.GUARD`. It answers `EXEC`.
     private mutating func checkConditions(
-        _ queued: Range<Int>, of request: borrowing Request, on machine: StateMachine,
+        _ queued: Range<Int>, of request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
         for position in queued
@@ -249,7 +250,7 @@ extension ExecutionServices where Self: ~Copyable {
     }
 
     private mutating func run(
-        _ queued: Range<Int>, of request: borrowing Request, on machine: StateMachine,
+        _ queued: Range<Int>, of request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, for session: SessionIndex?
     ) {
         // The seeds of an entry's requests are consecutive, as are positions: unmixed, neighbors would draw the same numbers.
@@ -315,7 +316,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// Ends a transaction whose last command needs a detour, or has aborted its ``TransactionUndo``.
     @inline(never)
     private mutating func endsEarly(
-        on machine: StateMachine, replyStart: Int, _ context: inout ExecutionContext
+        on machine: ReplicatedState, replyStart: Int, _ context: inout ExecutionContext
     ) -> Bool {
         guard
             context.report.wait != nil
@@ -359,7 +360,7 @@ extension ExecutionServices where Self: ~Copyable {
     /// Once its replies are as long as the longest reply, no more is read for it. Below ``ApplyLevel/longCommands`` the work of reads
     /// counts too, and writes on collections are limited by `writeWork`.
     private mutating func runQueued(
-        _ bytes: Span<UInt8>, frame: inout RequestFrame, on machine: StateMachine,
+        _ bytes: Span<UInt8>, frame: inout RequestFrame, on machine: ReplicatedState,
         _ context: inout ExecutionContext, spentByteCount: inout Int, writeWork: inout Int,
         for session: SessionIndex?
     ) {

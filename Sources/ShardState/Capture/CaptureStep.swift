@@ -20,12 +20,12 @@ struct CaptureStep {
     }
 
     /// The reply, if the step would change nothing.
-    func peek(on machine: StateMachine) -> [UInt8]? {
+    func peek(on machine: ReplicatedState) -> [UInt8]? {
         guard step == .rule, machine.captureOutbox.knows(rule, in: database) else { return nil }
         return reply(isNew: false, machine)
     }
 
-    func run(on machine: StateMachine, now: Int64) -> [UInt8] {
+    func run(on machine: ReplicatedState, now: Int64) -> [UInt8] {
         let found = machine.captureOutbox.index(of: QueueName(rule, in: database))
         guard step != .rule else {
             machine.adopt(rule, in: database, now: now)
@@ -43,7 +43,7 @@ struct CaptureStep {
         return []
     }
 
-    private func reply(isNew: Bool, _ machine: StateMachine) -> [UInt8] {
+    private func reply(isNew: Bool, _ machine: ReplicatedState) -> [UInt8] {
         var bytes: [UInt8] = [isNew ? 1 : 0]
         machine.slots.encode(into: &bytes)
         return bytes

@@ -8,7 +8,7 @@ extension CommandExecutor {
     /// Refuses a user who may not read, or for `DD` delete, all keys that the index can cover.
     @inline(never)
     func checkIndexAccess(
-        _ row: Int, _ request: borrowing Request, by rights: Rights, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, by rights: Rights, on machine: ReplicatedState,
         in database: DatabaseID
     ) throws(CommandError) {
         guard let use = table.rows[row].indexUse else { return }
@@ -27,7 +27,8 @@ extension CommandExecutor {
     /// Nothing suspends the command afterwards: the caller must restore ``ExecutionContext/inlineWork``.
     @inline(never)
     mutating func deleteIndexedKeys(
-        of request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext
+        of request: borrowing Request, on machine: ReplicatedState,
+        _ context: inout ExecutionContext
     ) throws(CommandError) {
         guard let number = context.database.number else { return }
         let keys = try IndexChanges.keysToDelete(
@@ -45,5 +46,15 @@ extension CommandExecutor {
                 row, Request(bytes: bytes.span, frame: frame), on: machine, &context,
                 into: &discarded)
         }
+    }
+}
+
+extension ReplicatedState {
+    /// See ``IndexUse/prefixes(of:in:level:)``.
+    func indexedPrefixes(of request: borrowing Request, _ use: IndexUse, in database: DatabaseID)
+        -> [[UInt8]]
+    {
+        guard let number = database.number else { return [] }
+        return use.prefixes(of: request, in: numberedDatabases[number].keyspace, level: level)
     }
 }

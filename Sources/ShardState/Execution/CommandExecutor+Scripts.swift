@@ -14,7 +14,8 @@ extension CommandExecutor {
     @inline(never)
     package mutating func run(
         _ command: ScriptCommand, _ request: borrowing Request, isRead: Bool,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext,
+        into reply: inout ReplyWriter
     ) throws(CommandError) {
         defer {
             context.report.work += lua.compileWork * ScriptTerms.workOfUnit
@@ -24,7 +25,7 @@ extension CommandExecutor {
         case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, context, &reply)
         case .keyLoan(let step):
             reply.bulk(try KeyLoanExecution.run(step, request, on: machine, &context))
-            releaseNotifications(of: machine, in: context.database)
+            machine.releaseNotifications(in: context.database, work: &workInTurn)
         case .capture(let step):
             reply.bulk(try CaptureStep(step, request).run(on: machine, now: context.now))
         case .probe:
@@ -47,7 +48,9 @@ extension CommandExecutor {
 
     /// Whether a request that may write can be done as a read: it fails, or names a script that is kept and says `no-writes`.
     @inline(never)
-    func onlyReads(_ command: ScriptCommand, _ request: borrowing Request, on machine: StateMachine)
+    func onlyReads(
+        _ command: ScriptCommand, _ request: borrowing Request, on machine: ReplicatedState
+    )
         -> Bool
     {
         guard case .run(let form) = command, ScriptCall.mayOnlyRead(form, request) else {
@@ -59,7 +62,8 @@ extension CommandExecutor {
 
     private mutating func run(
         _ call: ScriptCall, _ program: LuaProgram, _ request: borrowing Request, isRead: Bool,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext,
+        into reply: inout ReplyWriter
     ) throws(CommandError) {
         var script = try admit(call, request, isRead: isRead, on: machine, context, reply)
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
@@ -69,7 +73,7 @@ extension CommandExecutor {
             script.time = time(ofRead: isRead, on: machine, context)
             if machine.checksOwnership, machine.transactionUndo == nil {
                 machine.discovery = KeyDiscovery()
-                if context.madeBeforeTransaction == nil { machine.heldCalls = ScriptTrace() }
+                if context.madeBeforeTransaction == nil { machine.dropHeldCalls() }
             }
             // A script that can't write may be killed on the replica with the client. Others run it only briefly, for a receipt.
             if isOptional, reply.isDiscarding || context.inlineWork == .max {
@@ -120,7 +124,7 @@ extension CommandExecutor {
     /// Checks the script's flags against the request, and returns the initial state of its run.
     @inline(__always)
     private mutating func admit(
-        _ call: ScriptCall, _ request: borrowing Request, isRead: Bool, on machine: StateMachine,
+        _ call: ScriptCall, _ request: borrowing Request, isRead: Bool, on machine: ReplicatedState,
         _ context: borrowing ExecutionContext, _ reply: borrowing ReplyWriter
     ) throws(CommandError) -> ScriptRun {
         let isOfReplicaPort =
@@ -178,11 +182,11 @@ extension CommandExecutor {
     @inline(__always)
     private mutating func conclude(
         _ script: ScriptRun, _ ending: LuaEngine.Ending, work: Int, _ request: borrowing Request,
-        on machine: StateMachine, _ context: inout ExecutionContext, _ reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext, _ reply: inout ReplyWriter
     ) throws(CommandError) -> Bool {
         if machine.checksOwnership {
             if scriptTrace.isOn, context.madeBeforeTransaction == nil {
-                scriptTrace.release(&machine.heldCalls, isFinal: machine.discovery.miss == nil)
+                machine.releaseHeldCalls(to: &scriptTrace, isFinal: machine.discovery.miss == nil)
             }
             if machine.discovery.miss != nil {
                 context.report.work = work
@@ -240,7 +244,7 @@ extension CommandExecutor {
 
     @inline(__always)
     private func time(
-        ofRead isRead: Bool, on machine: StateMachine, _ context: borrowing ExecutionContext
+        ofRead isRead: Bool, on machine: ReplicatedState, _ context: borrowing ExecutionContext
     ) -> Int64 {
         guard machine.level >= ApplyLevel.scriptClock, fault != .scriptTimeOfEntry else {
             return context.present &* 1000
@@ -257,10 +261,10 @@ extension CommandExecutor {
     @inline(never)
     private mutating func trace(
         _ call: borrowing Request, _ row: Int, from script: inout ScriptRun,
-        on machine: StateMachine, in database: DatabaseID
+        on machine: ReplicatedState, in database: DatabaseID
     ) {
         if machine.checksOwnership, database == SpreadRules.database, scriptTrace.keepsCalls {
-            machine.heldCalls.add(call.bytes, in: database)
+            machine.holdCall(call.bytes, in: database)
         } else {
             scriptTrace.add(call.bytes, in: database)
         }
@@ -288,15 +292,15 @@ extension CommandExecutor {
     /// Rolls back a script that has used keys without custody.
     @inline(never)
     private mutating func detour(
-        _ script: ScriptRun, on machine: StateMachine, _ context: inout ExecutionContext,
+        _ script: ScriptRun, on machine: ReplicatedState, _ context: inout ExecutionContext,
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
         guard let miss = machine.discovery.miss else { return }
         var script = script
         if machine.transactionUndo == nil {
             // The next run reports the key misses before the first write again.
-            machine.heldNotifications.dropEvents(from: 0)
-            script.checkpoint?.eventCount = 0
+            machine.dropEvents(from: .start)
+            script.checkpoint?.events = .start
         }
         end(script, isAborted: true, on: machine, &context)
         lua.messages.removeAll()
@@ -323,7 +327,7 @@ extension CommandExecutor {
     /// Ends a read-only script that takes too long for a mere receipt.
     @inline(never)
     private mutating func abandon(
-        _ script: ScriptRun, on machine: StateMachine, _ context: inout ExecutionContext
+        _ script: ScriptRun, on machine: ReplicatedState, _ context: inout ExecutionContext
     ) -> CommandError {
         context.report.isSuspended = false
         lua.messages.removeAll()
@@ -335,13 +339,15 @@ extension CommandExecutor {
     /// Its writes so far stay, unseen: the state goes to the worker before anything else is done with it.
     @inline(never)
     private mutating func suspend(
-        _ script: ScriptRun, _ transcript: CallTranscript, on machine: StateMachine,
+        _ script: ScriptRun, _ transcript: CallTranscript, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) {
         continuation.script = (script, transcript)
         context.report.isSuspended = true
         // A read may start again instead.
-        if !script.mayWrite { releaseNotifications(of: machine, in: context.database) }
+        if !script.mayWrite {
+            machine.releaseNotifications(in: context.database, work: &workInTurn)
+        }
     }
 
     @inline(never)
@@ -353,7 +359,7 @@ extension CommandExecutor {
     }
 
     mutating func end(
-        _ script: borrowing ScriptRun, isAborted: Bool, on machine: StateMachine,
+        _ script: borrowing ScriptRun, isAborted: Bool, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) {
         context.scriptMemoryLeft = .max
@@ -376,15 +382,7 @@ extension CommandExecutor {
                 scriptIn: context.database, index: context.index, stamp: context.now,
                 user: script.rights?.user)
         }
-        if machine.isHeard { releaseNotifications(of: machine, in: context.database) }
-    }
-
-    @inline(never)
-    mutating func releaseNotifications(of machine: StateMachine, in database: DatabaseID) {
-        guard let local = machine.local, machine.transactionUndo == nil,
-            machine.interest.wantsEvents || machine.interest.wantsKeys
-        else { return }
-        machine.heldNotifications.release(to: &local.audience, in: database, work: &workInTurn)
+        if machine.isHeard { machine.releaseNotifications(in: context.database, work: &workInTurn) }
     }
 
     /// The ``ScriptRights`` in the first word of a request.
@@ -458,7 +456,7 @@ extension CommandExecutor {
 
     /// Does a command for a script, and returns how many units that took.
     private mutating func call(
-        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: StateMachine,
+        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Int {
         script.callCount += 1
@@ -537,7 +535,7 @@ extension CommandExecutor {
     @inline(never)
     private mutating func discover(
         _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
-        on machine: StateMachine,
+        on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
         if !isPlainlyOwned(row, request, on: machine, in: context.database) {
@@ -558,7 +556,7 @@ extension CommandExecutor {
     /// - Throws: Why the script may not do that.
     mutating func check(
         _ request: borrowing Request, _ index: Int, from script: inout ScriptRun,
-        on machine: StateMachine,
+        on machine: ReplicatedState,
         _ context: borrowing ExecutionContext, work: inout Int
     ) throws(CommandError) {
         let row = table.rows[index]
@@ -632,7 +630,8 @@ extension CommandExecutor {
     @inline(always)
     private mutating func call(
         _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext,
+        into reply: inout ReplyWriter
     ) throws(CommandError) {
         switch table.rows[row].kind(onOneShard: true) {
         case .write:

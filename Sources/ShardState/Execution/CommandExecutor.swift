@@ -10,6 +10,8 @@ import Telemetry
 ///
 /// An error of a body replaces what it had written of its reply. The functions differ in what a body may do and are
 /// not one generic one: that would allocate a closure for each call.
+///
+/// Whatever a logged command can reach takes a ``ReplicatedState``. Only the leader's dry runs and estimates take a ``StateMachine``.
 package struct CommandExecutor: ~Copyable {
     private let addressOnly = AddressOnly()
     package let table = DispatchTable(CommandTable.standard)
@@ -137,12 +139,11 @@ package struct CommandExecutor: ~Copyable {
 
     /// Runs a read. Its reply may not be final: see ``CommandReport/sawUncertainDeadline``.
     package mutating func read(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         context.level = machine.level
-        machine.readCount &+= 1
-        machine.lastSlot = context.slot
+        machine.countRead(at: context.slot)
         do throws(CommandError) {
             if table.rows[row].coordinates { try prepare(row, request, on: machine, &context) }
             if machine.checksOwnership {
@@ -156,7 +157,7 @@ package struct CommandExecutor: ~Copyable {
                 try machine.read(body, request, &context, &reply)
 
             } else if table.heard[row].message != nil {
-                try count(request, on: machine, into: &reply)
+                try machine.answerCensus(request, into: &reply)
             } else {
                 guard let script = table.rows[row].script else {
                     preconditionFailure("a read without a body")
@@ -184,7 +185,8 @@ package struct CommandExecutor: ~Copyable {
     @inline(always)
     package mutating func read(
         plain row: Int, _ body: ReadBody, _ request: borrowing Request, at location: KeyLocation,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext,
+        into reply: inout ReplyWriter
     ) -> Bool {
         var seeds = readSeeds
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
@@ -206,8 +208,7 @@ package struct CommandExecutor: ~Copyable {
             return false
         }
         readSeeds = seeds
-        machine.readCount &+= 1
-        machine.lastSlot = location.slot
+        machine.countRead(at: location.slot)
         if machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         workInTurn += context.report.work
         return true
@@ -215,7 +216,7 @@ package struct CommandExecutor: ~Copyable {
 
     /// Runs a write of an entry.
     package mutating func write(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         let byteLimit = reply.byteLimit
@@ -268,7 +269,7 @@ package struct CommandExecutor: ~Copyable {
     /// Counts a snapshot's copies as the write's work: even an `EXPIRE` first copies its key's value, unless that is large.
     @inline(never)
     package mutating func writeDuringSnapshot(
-        _ row: Int, _ body: WriteBody, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ body: WriteBody, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) throws(CommandError) {
         let database = context.database
@@ -294,7 +295,7 @@ package struct CommandExecutor: ~Copyable {
     /// Refuses a write that would change a sharded stream's name without its partitions.
     @inline(never)
     private func protectShardedStreams(
-        from request: borrowing Request, row: Int, on machine: StateMachine,
+        from request: borrowing Request, row: Int, on machine: ReplicatedState,
         _ context: borrowing ExecutionContext
     ) throws(CommandError) {
         let found = findShardedStream(
@@ -314,7 +315,7 @@ package struct CommandExecutor: ~Copyable {
     @inline(__always)
     package mutating func write(
         plain row: Int, _ body: WriteBody, handsOut: Bool, _ request: borrowing Request,
-        on machine: StateMachine,
+        on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
         let byteLimit = reply.byteLimit
@@ -341,7 +342,8 @@ package struct CommandExecutor: ~Copyable {
     /// The first key of a client's request that is a sharded stream's.
     @inline(__always)
     package func shardedStream(
-        in request: borrowing Request, row: Int, of machine: StateMachine, in database: DatabaseID,
+        in request: borrowing Request, row: Int, of machine: ReplicatedState,
+        in database: DatabaseID,
         now: Int64
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
         guard machine.mayHaveShardedStreams else { return nil }
@@ -350,7 +352,8 @@ package struct CommandExecutor: ~Copyable {
 
     @inline(never)
     private func findShardedStream(
-        in request: borrowing Request, row: Int, of machine: StateMachine, in database: DatabaseID,
+        in request: borrowing Request, row: Int, of machine: ReplicatedState,
+        in database: DatabaseID,
         now: Int64
     ) -> (keyIndex: Int, sharding: StreamSharding)? {
         guard machine.hasShardedStreams, !table.isOfPartitions(row) else { return nil }
@@ -368,7 +371,7 @@ package struct CommandExecutor: ~Copyable {
     /// Prepares a command with ``CommandFlags/coordinates``.
     @inline(never)
     private mutating func prepare(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
         lend(machine, to: &context, for: request, row: row)
@@ -378,7 +381,8 @@ package struct CommandExecutor: ~Copyable {
 
     /// Tells a command what it may know of the shard beside its keys: see ``CommandFlags/coordinates``.
     private func lend(
-        _ machine: StateMachine, to context: inout ExecutionContext, for request: borrowing Request,
+        _ machine: ReplicatedState, to context: inout ExecutionContext,
+        for request: borrowing Request,
         row: Int
     ) {
         context.shard.lastToken = machine.lastToken
@@ -434,7 +438,7 @@ package struct CommandExecutor: ~Copyable {
 
     /// The same for a command with a ``PeekBody``.
     mutating func dryRun(
-        _ body: PeekBody, _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ body: PeekBody, _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
         context.level = machine.level
@@ -457,7 +461,7 @@ package struct CommandExecutor: ~Copyable {
             isFinal = !context.report.isSuspended
         }
         workInTurn += context.report.work
-        if isFinal { machine.readCount &+= 1 }
+        if isFinal { machine.countRead() }
         if isFinal, machine.isHeard { tellMisses(of: row, request, on: machine, context) }
         return isFinal && !context.report.sawUncertainDeadline
     }

@@ -16,9 +16,9 @@ package struct ScriptClock {
     /// The time of the last logged script. Part of the replicated state.
     package private(set) var lastLogged: Int64 = 0
     /// The time of the last script that this replica has run as a read.
-    package private(set) var lastRead: Int64 = 0
+    fileprivate var lastRead: Int64 = 0
     /// ``lastRead`` when the latest read within an entry was queued. Scripts that were logged behind that read get later times.
-    package var readFloor: Int64 = 0
+    fileprivate var readFloor: Int64 = 0
 
     package init(lastLogged: Int64 = 0, leadEnd: Int64 = 0) {
         (self.lastLogged, self.leadEnd) = (lastLogged, leadEnd)
@@ -75,4 +75,11 @@ package struct ScriptClock {
         lastRead = max(max(lastLogged, lastRead) &+ 1, addingLead(to: present))
         return lastRead
     }
+}
+
+/// The clock's two local fields. Execution gets them only as the time of a script that can't write and whose reply isn't stored.
+extension StateMachine {
+    package var lastReadScriptTime: Int64 { scriptClock.lastRead }
+
+    package func setScriptReadFloor(_ time: Int64) { scriptClock.readFloor = time }
 }

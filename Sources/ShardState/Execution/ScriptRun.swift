@@ -47,16 +47,15 @@ package struct ScriptRun {
 /// What a rollback restores besides the keyspace.
 struct UndoCheckpoint {
     let messageCount: Int
-    /// Of the held notifications.
-    var eventCount: Int
+    var events: ReplicaObserver.EventMark
     /// The ``CaptureOutbox/lastNumber``.
     let capturedNumber: UInt64
 }
 
-extension StateMachine {
+extension ReplicatedState {
     var checkpoint: UndoCheckpoint {
         UndoCheckpoint(
-            messageCount: loggedMessages.count, eventCount: heldNotifications.eventCount,
+            messageCount: loggedMessages.count, events: eventMark,
             capturedNumber: captureOutbox.lastNumber)
     }
 
@@ -84,7 +83,7 @@ extension StateMachine {
             keyspace.changes = changes
         }
         loggedMessages.removeLast(loggedMessages.count - checkpoint.messageCount)
-        heldNotifications.dropEvents(from: checkpoint.eventCount)
+        dropEvents(from: checkpoint.events)
         guard !captureOutbox.isEmpty else { return }
         captureOutbox.rollBack(to: checkpoint.capturedNumber)
         indexOutbox()

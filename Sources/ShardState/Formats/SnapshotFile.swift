@@ -155,7 +155,7 @@ package final class SnapshotFileReader {
     package private(set) var isComplete = false
 
     private struct State: ~Copyable {
-        let kind: StateMachine.Kind
+        let kind: ReplicatedState.Kind
         var directory: DirectoryState?
         var head = ShardHead()
         let hashSecret: UInt64
@@ -186,7 +186,7 @@ package final class SnapshotFileReader {
     ///   - hashSecret: The cluster's.
     ///   - compactLimits: Up to which size hashes are made compact.
     package init(
-        kind: StateMachine.Kind, index: LogIndex, hashSecret: UInt64,
+        kind: ReplicatedState.Kind, index: LogIndex, hashSecret: UInt64,
         compactLimits: CompactLimits = CompactLimits()
     ) {
         blocks = SnapshotBlocks(index: index)
@@ -252,7 +252,7 @@ package final class SnapshotFileReader {
     }
 
     /// Replaces the machine's state by the one that was read; the file must be complete.
-    package func finish(into machine: StateMachine) {
+    package func finish(into machine: ReplicatedState) {
         precondition(isComplete, "half a snapshot is used")
         if let directory = state.directory { machine.directory = directory }
         if let slots = state.head.slots {
@@ -279,8 +279,8 @@ package final class SnapshotFileReader {
     }
 
     /// Hands what was read to the machine, which frees it later, in slices.
-    package func abandon(to machine: StateMachine) {
-        machine.mayHaveGarbage = true
+    package func abandon(to machine: ReplicatedState) {
+        machine.garbage.notePossible()
         state.keyspace.abandon(to: &machine.keyspace)
         for (number, reader) in state.numbered {
             reader.decoder.abandon(to: &machine.numberedDatabases[number].keyspace)

@@ -9,7 +9,8 @@ extension CommandExecutor {
     @inline(never)
     mutating func write(
         _ row: Int, _ request: borrowing Request, for tally: inout QueueTally?,
-        on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        on machine: ReplicatedState, _ context: inout ExecutionContext,
+        into reply: inout ReplyWriter
     ) {
         let (keys, database, now) = (table.rows[row].keys, context.database, context.now)
         let before = machine.queueSizes(of: request, keys, in: database, now: now)
@@ -22,7 +23,7 @@ extension CommandExecutor {
     /// Rolls back a script that has turned out to have no claim to the reserve.
     @inline(never)
     mutating func refuseReserve(
-        to script: borrowing ScriptRun, _ request: borrowing Request, on machine: StateMachine,
+        to script: borrowing ScriptRun, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) -> CommandError {
         if script.counts { forecast(script, request, context) }
@@ -40,7 +41,7 @@ extension ScriptRun {
     }
 }
 
-extension StateMachine {
+extension ReplicatedState {
     /// The sizes of a request's keys.
     @inline(never)
     fileprivate func queueSizes(

@@ -34,7 +34,7 @@ package struct Eviction: Equatable, Sendable {
     }
 }
 
-extension StateMachine {
+extension ReplicatedState {
     /// What ``evict(_:in:now:index:)`` has done.
     package struct EvictionStep {
         package var keyCount = 0

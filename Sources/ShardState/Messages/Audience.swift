@@ -456,7 +456,7 @@ package struct Audience {
 
     /// Tells the loops that track them of the keys that a write has changed.
     package mutating func tellChangedKeys(
-        by writer: (address: ForwardOrigin.Key, id: ConnectionID)?, on machine: StateMachine?
+        by writer: (address: ForwardOrigin.Key, id: ConnectionID)?, on machine: ReplicatedState?
     ) {
         var work = 0
         for index in listeners.indices where listeners[index].wantsKeys {

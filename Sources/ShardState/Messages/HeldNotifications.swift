@@ -4,7 +4,7 @@ import Primitives
 
 /// Keyspace events and invalidations that the ``Audience`` can't get yet: their script may still be rolled back, or they arise on
 /// a worker thread. All are of one request, and so of one database.
-package struct HeldNotifications {
+struct HeldNotifications {
     /// More would stall the event loop on release.
     private static let limit = 200_000
 
@@ -18,13 +18,13 @@ package struct HeldNotifications {
     /// A position for ``dropEvents(from:)``.
     var eventCount: Int { events.count }
 
-    package mutating func add(_ more: [KeyEvents.Event], of classes: EventClasses) {
+    mutating func add(_ more: [KeyEvents.Event], of classes: EventClasses) {
         for event in more where events.count <= Self.limit && classes.contains(event.eventClass) {
             events.append(event)
         }
     }
 
-    package mutating func add(_ more: KeyChanges) {
+    mutating func add(_ more: KeyChanges) {
         more.forEach { _, _ in changeCount += 1 }
         if changeCount <= Self.limit { changes.append(more) }
     }
@@ -42,7 +42,7 @@ package struct HeldNotifications {
     mutating func dropEvents(from position: Int) { events.removeLast(events.count - position) }
 
     /// Past the limit, subscribers are disconnected and tracking clients drop their whole caches.
-    package mutating func release(
+    func release(
         to audience: inout Audience, in database: DatabaseID, work: inout Int
     ) {
         for dependency in dependencies { audience.tell(dependency) }
@@ -58,6 +58,5 @@ package struct HeldNotifications {
             audience.note(changes, in: database)
             for (key, notice) in loanNotices { audience.tell(notice, of: key) }
         }
-        self = HeldNotifications()
     }
 }

@@ -4,14 +4,14 @@ import Primitives
 import RESP
 import Topology
 
-/// Applies ``KeyOwnership`` to executions. Needed only if ``StateMachine/checksOwnership``.
+/// Applies ``KeyOwnership`` to executions. Needed only if ``ReplicatedState/checksOwnership``.
 extension CommandExecutor {
     /// Refuses a request that uses keys without custody. A script's keys are left to ``KeyDiscovery``.
     ///
     /// - Returns: Whether the request has a script.
     @inline(never) @discardableResult
     package func checkOwnership(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine,
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) throws(CommandError) -> Bool {
         context.hasHadRules = true
@@ -41,7 +41,8 @@ extension CommandExecutor {
     /// Whether the shard has custody of a request's keys.
     @inline(never)
     package func hasCustody(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
+        in database: DatabaseID
     ) -> Bool {
         isPlainlyOwned(row, request, on: machine, in: database)
             || !KeyOwnership(request, row: row, at: nil, on: machine, self).lacksKeys
@@ -50,7 +51,7 @@ extension CommandExecutor {
     /// The same for a request that was kept.
     @inline(never)
     package func hasCustody(
-        ofKept bytes: [UInt8], on machine: StateMachine, in database: DatabaseID
+        ofKept bytes: [UInt8], on machine: ReplicatedState, in database: DatabaseID
     ) -> Bool {
         var frame = RequestFrame()
         guard machine.checksOwnership, let row = parseKept(bytes.span, into: &frame) else {
@@ -61,7 +62,7 @@ extension CommandExecutor {
 
     /// Whether it is a script that only the replica with its client runs to the end.
     package func isReadOnlyScript(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState
     ) -> Bool {
         guard case .run(let form)? = table.rows[row].script, ScriptCall.mayOnlyRead(form, request)
         else { return false }
@@ -84,7 +85,8 @@ extension CommandExecutor {
 
     @inline(always)
     func isPlainlyOwned(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
+        in database: DatabaseID
     ) -> Bool {
         guard database == SpreadRules.database else { return true }
         return table.rows[row].isSimple && machine.custody(of: request[1]) == .own
@@ -92,7 +94,7 @@ extension CommandExecutor {
 
     /// Whether a write could make a borrowed key too large to be returned.
     private func mayOutgrowLoan(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine, now: Int64
+        _ row: Int, _ request: borrowing Request, on machine: ReplicatedState, now: Int64
     ) -> Bool {
         let command = table.rows[row]
         guard !command.mayRunScript, command.kind.isWrite,
@@ -113,7 +115,7 @@ extension CommandExecutor {
     }
 }
 
-extension StateMachine {
+extension ReplicatedState {
     /// Ends the running script as if it were out of memory, which rolls it back and which `pcall` can't catch.
     func refuseScript(_ error: CommandError, _ context: inout ExecutionContext) {
         (scriptRefusal, context.scriptMemoryLeft) = (error, .min / 2)
@@ -121,6 +123,6 @@ extension StateMachine {
 }
 
 extension ExecutionContext {
-    /// Whether ``StateMachine/scriptRefusal`` has ended the running script.
+    /// Whether ``ReplicatedState/scriptRefusal`` has ended the running script.
     var isScriptRefused: Bool { scriptMemoryLeft < .min / 4 }
 }

@@ -10,12 +10,12 @@ struct KeyLoanExecution {
     private static let workOfKey = 512
 
     private let loan: KeyLoanRequest
-    private let machine: StateMachine
+    private let machine: ReplicatedState
     private let database: NumberedDatabase
     private let index: UInt64
 
     static func run(
-        _ step: KeyLoanStep, _ request: borrowing Request, on machine: StateMachine,
+        _ step: KeyLoanStep, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) throws(CommandError) -> [UInt8] {
         guard let loan = KeyLoanRequest(step, request) else { throw .syntax }
@@ -84,7 +84,7 @@ struct KeyLoanExecution {
             }
         }
         machine.ledger.arrivals.add(arrivals, last: index, now: context.now)
-        announce(changed)
+        machine.announce(changed)
     }
 
     private func void() {
@@ -177,7 +177,7 @@ struct KeyLoanExecution {
             }
         }
         machine.ledger.arrivals.add(arrivals, last: index, now: now)
-        announce(closed)
+        machine.announce(closed)
         return stuckSlots.isEmpty
     }
 
@@ -236,7 +236,7 @@ struct KeyLoanExecution {
             machine.lastToken = max(machine.lastToken, loan.number)
         }
         orderEvents(after: loan.names.compactMap { FeedDependency($0.span) })
-        announcePosition()
+        machine.announcePosition()
         var listing = KeyListing()
         listing.head = machine.lastToken
         listing.lastSlot =
@@ -246,17 +246,9 @@ struct KeyLoanExecution {
     }
 
     private func orderEvents(after dependencies: [FeedDependency]) {
-        guard machine.level >= ApplyLevel.orderedEvents, machine.interest.wantsEvents,
-            machine.fault != .eventsOvertakeCustody
-        else {
-            return
-        }
-        machine.heldNotifications.add(dependencies)
-    }
-
-    /// Another shard is about to depend on this one's feeds.
-    private func announcePosition() {
-        if machine.interest.wantsEvents { machine.heldNotifications.announcePosition() }
+        guard machine.level >= ApplyLevel.orderedEvents, machine.fault != .eventsOvertakeCustody
+        else { return }
+        machine.orderEvents(after: dependencies)
     }
 
     private func read(_ context: inout ExecutionContext) throws(CommandError) -> KeyParcel {
@@ -288,7 +280,7 @@ struct KeyLoanExecution {
         }
         try context.willWork(byteCount)
         context.report.work += byteCount
-        announcePosition()
+        machine.announcePosition()
         for position in sent {
             let place = locate(loan.names[position], now: context.now)
             guard let version = database.keyspace.storedVersion(at: place) else { continue }
@@ -350,7 +342,7 @@ struct KeyLoanExecution {
                 : Int.bitWidth - (database.keyspace.keyCount / 256).leadingZeroBitCount)
         var listing = KeyListing()
         listing.lastSlot = slots.lastSlot(ofRangeWith: slot).rawValue
-        guard loan.number < StateMachine.drainCursor else { return listing }
+        guard loan.number < ReplicatedState.drainCursor else { return listing }
         var segment = Int(loan.number & 0xFFFF_FFFF)
         let end = min(1 << bits, segment + 128)
         while segment < end, listing.items.count < 1024 {
@@ -374,7 +366,7 @@ struct KeyLoanExecution {
         if segment < 1 << bits {
             listing.head = UInt64(bits << 32 | segment)
         } else if machine.captureOutbox.hasSpreadEvents(through: machine.captureOutbox.lastNumber) {
-            listing.head = StateMachine.drainCursor | machine.captureOutbox.lastNumber
+            listing.head = ReplicatedState.drainCursor | machine.captureOutbox.lastNumber
         }
         return listing
     }
@@ -411,13 +403,6 @@ struct KeyLoanExecution {
         }
         machine.noteHiddenKeys(in: SpreadRules.database)
         if !database.keyspace.captures.relayedStreams.isEmpty { machine.relaysCaptures = true }
-    }
-
-    /// Wakes the clients that are blocked on the keys, and notifies those that track them.
-    private func announce(_ notices: [(key: [UInt8], notice: LoanNotice)]) {
-        if machine.interest.wantsKeys { machine.heldNotifications.add(loanNotices: notices) }
-        guard machine.hasWaiters else { return }
-        for (key, _) in notices { database.keyspace.changes.append(.value, of: key.span) }
     }
 
     private static func refusal(_ cause: String) -> CommandError {

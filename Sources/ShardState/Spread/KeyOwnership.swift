@@ -21,7 +21,7 @@ package struct KeyOwnership {
     /// Why no loan can help.
     package private(set) var refusal: CommandError?
 
-    private let machine: StateMachine
+    private let machine: ReplicatedState
     private let slot: SlotID
     private let changing: [NameTable<Void>]
     /// Its earlier commands may change what a later one finds.
@@ -31,7 +31,7 @@ package struct KeyOwnership {
     /// `changing` has the keys of unapplied loan steps, which count as frozen.
     package init(
         _ request: borrowing Request, row: Int, at slot: SlotID?, isInScript: Bool = false,
-        on machine: StateMachine, changing: [NameTable<Void>] = [],
+        on machine: ReplicatedState, changing: [NameTable<Void>] = [],
         _ executor: borrowing CommandExecutor
     ) {
         (self.machine, self.slot, self.changing) = (machine, slot ?? SpreadRules.homeSlot, changing)

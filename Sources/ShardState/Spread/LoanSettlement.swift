@@ -10,7 +10,7 @@ package struct LoanSettlement {
     private var values = NameTable<[UInt8]>()
 
     /// Removes the keys of closed loans from the home shard, unless they have moved there. It keeps those of open loans.
-    package init(home: StateMachine) {
+    package init(home: ReplicatedState) {
         (rules, ledger) = (home.spreadRules, exchange(&home.ledger, with: KeyLedger()))
         let database = home.numberedDatabases[0]
         for item in ledger.borrowed.items where [.changed, .unchanged].contains(item.value.state) {
@@ -30,7 +30,7 @@ package struct LoanSettlement {
     /// Gives an owner what the loans' `return` would.
     ///
     /// - Returns: The lent keys that the home shard has no record of. They are unchanged, which is right unless it has forgotten them.
-    package func settle(owner: StateMachine) throws(DecodingFailure) -> [(
+    package func settle(owner: ReplicatedState) throws(DecodingFailure) -> [(
         loan: UInt64, slot: SlotID
     )] {
         let database = owner.numberedDatabases[0]

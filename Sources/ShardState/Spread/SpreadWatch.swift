@@ -16,7 +16,8 @@ package enum SpreadWatch {
 
     /// Answers with an index in 8 bytes and a `Presence`, for each key.
     static func watch(
-        _ request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext,
+        _ request: borrowing Request, on machine: ReplicatedState,
+        _ context: inout ExecutionContext,
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
         // The usual form makes the refusals.
@@ -37,7 +38,8 @@ package enum SpreadWatch {
     /// Takes the place of ``TransactionRequest/peek``.
     @inline(never)
     package static func peek(
-        _ request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext,
+        _ request: borrowing Request, on machine: ReplicatedState,
+        _ context: inout ExecutionContext,
         _ reply: inout ReplyWriter
     ) throws(CommandError) -> Bool {
         if try machine.dryRun(TransactionRequest.peekOnce, request, &context, &reply) {
@@ -58,7 +60,7 @@ package enum SpreadWatch {
     }
 
     private static func hasChanged(
-        _ word: Span<UInt8>, _ machine: StateMachine, _ context: inout ExecutionContext
+        _ word: Span<UInt8>, _ machine: ReplicatedState, _ context: inout ExecutionContext
     ) -> Bool {
         let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)
         let (index, database) = (
@@ -87,13 +89,13 @@ package enum SpreadWatch {
         return origin?.mayHaveChanged(after: index) ?? true
     }
 
-    private static func ownersRecord(of key: Span<UInt8>, _ machine: StateMachine) -> KeyLedger
+    private static func ownersRecord(of key: Span<UInt8>, _ machine: ReplicatedState) -> KeyLedger
         .Borrowed?
     {
         machine.ledger.record(of: key).flatMap { $0.source == .owner ? $0 : nil }
     }
 
-    private static func side(of key: Span<UInt8>, _ machine: StateMachine) -> Presence {
+    private static func side(of key: Span<UInt8>, _ machine: ReplicatedState) -> Presence {
         if let record = machine.ledger.record(of: key) {
             return record.source == .owner ? .atOwner : .atHome
         }

@@ -16,9 +16,10 @@ extension CommandExecutor {
     /// Starts a transaction with a script. All its commands draw from the first ``ScriptSeed``, because they run again with the script.
     @inline(never)
     package func prepareReruns(
-        of request: borrowing Request, on machine: StateMachine, _ context: inout ExecutionContext
+        of request: borrowing Request, on machine: ReplicatedState,
+        _ context: inout ExecutionContext
     ) {
-        machine.heldCalls = ScriptTrace()
+        machine.dropHeldCalls()
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
             let word = request[position]
@@ -32,7 +33,7 @@ extension CommandExecutor {
     }
 
     package func beginTransactionUndo(
-        on machine: StateMachine, _ context: borrowing ExecutionContext
+        on machine: ReplicatedState, _ context: borrowing ExecutionContext
     ) {
         machine.discovery = KeyDiscovery()
         machine.transactionUndo = TransactionUndo(
@@ -43,11 +44,11 @@ extension CommandExecutor {
 
     /// Commits or rolls back, unless a worker thread is about to continue. Under a ``ScriptGrant`` the transaction starts again.
     package mutating func endTransactionUndo(
-        on machine: StateMachine, _ context: inout ExecutionContext
+        on machine: ReplicatedState, _ context: inout ExecutionContext
     ) {
         defer {
             if scriptTrace.isOn, !context.report.isSuspended {
-                scriptTrace.release(&machine.heldCalls, isFinal: context.report.wait == nil)
+                machine.releaseHeldCalls(to: &scriptTrace, isFinal: context.report.wait == nil)
             }
         }
         guard !context.report.isSuspended || continuation.awaitsGrant,
@@ -63,6 +64,6 @@ extension CommandExecutor {
         } else {
             machine.withKeyspace(of: context.database) { $0.commitUndo() }
         }
-        releaseNotifications(of: machine, in: context.database)
+        machine.releaseNotifications(in: context.database, work: &workInTurn)
     }
 }

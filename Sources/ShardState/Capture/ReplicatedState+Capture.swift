@@ -6,7 +6,7 @@ import RESP
 import Topology
 
 /// Connects a shard's keyspaces with its ``CaptureOutbox`` (docs/internals/capture.md).
-extension StateMachine {
+extension ReplicatedState {
     /// Only these can have keys on several shards.
     package static var relayingDatabases: [DatabaseID] { [.sharded, SpreadRules.database] }
 
@@ -73,7 +73,7 @@ extension StateMachine {
         let (index, now) = (context.index, context.now)
         if !captureOutbox.isEmpty { captureOutbox.advance(to: now) }
         guard isForced, kind == .shard, level >= ApplyLevel.captureGaps else { return }
-        mayHaveGarbage = true
+        garbage.notePossible()
         for database in [DatabaseID.sharded] + numberedDatabases.indices.map({ .whole($0) }) {
             withKeyspace(of: database) { keyspace in
                 let direct = keyspace.captures.items.filter { $0.queue == nil }.map(\.stream)

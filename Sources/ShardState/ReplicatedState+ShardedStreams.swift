@@ -11,7 +11,7 @@ extension ApplyLevel {
 }
 
 /// The names of sharded streams, in all of a shard's databases.
-extension StateMachine {
+extension ReplicatedState {
     package var hasShardedStreams: Bool {
         @inline(__always) get { mayHaveShardedStreams && findShardedStreams() }
     }

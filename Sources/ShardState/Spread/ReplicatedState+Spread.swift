@@ -13,7 +13,7 @@ package enum Custody {
     case foreign
 }
 
-extension StateMachine {
+extension ReplicatedState {
     package var isHome: Bool { slots.serves(SpreadRules.homeSlot) }
 
     /// Whether a script in database 0 may come upon a key without custody.
@@ -38,20 +38,12 @@ extension StateMachine {
         }
     }
 
-    /// Whether this shard owns a key, and has it as the home shard's notice describes.
-    package func confirms(_ notice: LoanNotice, of key: Span<UInt8>) -> Bool {
-        guard isReady, owns(spreadRules.placement(of: key)) else { return false }
-        let database = numberedDatabases[0]
-        let version = database.keyspace.storedVersion(at: database.keyspace.locate(key, now: .min))
-        return notice == .unchanged(version: version)
-    }
-
     /// Applies logged rules, and returns whether they were new.
     package func adopt(_ rules: SpreadRules) -> Bool {
         guard rules.version > spreadRules.version else { return false }
         spreadRules = rules
         // A client may have cached a key, or its absence, that another shard will change.
-        if interest.wantsKeys { local?.audience.tellFlush(of: SpreadRules.database) }
+        invalidateCaches(of: SpreadRules.database)
         return true
     }
 
@@ -68,12 +60,6 @@ extension StateMachine {
         ledger.setCopiedByteCount(byteCount, of: key.span)
     }
 
-    /// What ``Keyspace/memoryByteCount`` includes of other shards' keys. Counting it would let a read evict keys or refuse writes.
-    package func borrowedByteCount(of database: DatabaseID) -> Int {
-        guard ledger.copiedByteCount > 0, database == SpreadRules.database else { return 0 }
-        return min(ledger.copiedByteCount, numberedDatabases[0].keyspace.memoryByteCount)
-    }
-
     /// The victims that are in no loan. Evicting a frozen value would report a key that lives on, on the other shard.
     package func withoutLoanedKeys(_ prints: [KeyPrint], of database: DatabaseID) -> [KeyPrint] {
         guard database == SpreadRules.database, !ledger.isEmpty, fault != .loanedKeyEvicted else {
@@ -82,6 +68,22 @@ extension StateMachine {
         return prints.filter { print in
             !numberedDatabases[0].keyspace.hasKey(print) { ledger.custody(of: $0) != nil }
         }
+    }
+}
+
+extension StateMachine {
+    /// Whether this shard owns a key, and has it as the home shard's notice describes.
+    package func confirms(_ notice: LoanNotice, of key: Span<UInt8>) -> Bool {
+        guard isReady, owns(spreadRules.placement(of: key)) else { return false }
+        let database = numberedDatabases[0]
+        let version = database.keyspace.storedVersion(at: database.keyspace.locate(key, now: .min))
+        return notice == .unchanged(version: version)
+    }
+
+    /// What ``Keyspace/memoryByteCount`` includes of other shards' keys. Counting it would let a read evict keys or refuse writes.
+    package func borrowedByteCount(of database: DatabaseID) -> Int {
+        guard ledger.copiedByteCount > 0, database == SpreadRules.database else { return 0 }
+        return min(ledger.copiedByteCount, numberedDatabases[0].keyspace.memoryByteCount)
     }
 }
 
