@@ -8,33 +8,30 @@ extension Replicas: ApplyHost {
     /// Applies what is committed, as far as one turn may go, and serves the reads that waited for it.
     ///
     /// Shards with little to apply share the turn evenly. One that is not finished within its share waits in
-    /// ``backlog`` from then on, where shards are applied one after the other. When the turn ends before all
+    /// the backlog from then on, where shards are applied one after the other. When the turn ends before all
     /// had their share, the next one begins where it ended.
     package mutating func applyCommitted(now: Moment, using services: inout LoopServices) {
         resumeWakeups(now: now, using: &services)
         if case let pause = UInt64(services.settings.applyPauseMilliseconds) * 1_000_000, pause > 0,
             (now.boot.nanoseconds / pause &+ services.settings.nodeID.rawValue) % 4 == 0
         {
-            hasApplyBacklog = hasReadsToServe
-            return
+            return scheduler.endPass(
+                mayHaveWork: scheduler.mayHaveWork, hasRunnableWork: hasReadsToServe)
         }
         var budget = services.settings.applyBatchCommandCount
-        var (waitingCount, hasRoundReads) = (backlog.isEmpty ? 0 : 1, false)
-        if mayHaveToApply {
-            var isBehind = false
+        var waitingCount = scheduler.backlog.isEmpty ? 0 : 1
+        var (isBehind, hasRoundReads) = (false, false)
+        if scheduler.mayHaveWork {
             for index in shards.indices {
                 if !shards[index].roundReads.isEmpty { hasRoundReads = true }
                 guard shards[index].appliedIndex < shards[index].raft.commitIndex else { continue }
                 isBehind = true
                 if mayApplyNext(of: index), !shards[index].isInBacklog { waitingCount &+= 1 }
             }
-            mayHaveToApply = isBehind || hasRoundReads
         }
-        let first = firstToApply < shards.endIndex ? firstToApply.rawValue : 0
-        firstToApply = ShardIndex(0)
+        let first = scheduler.beginPass(shardCount: shards.count)
         guard waitingCount > 0 || hasRoundReads else {
-            hasApplyBacklog = hasReadsToServe
-            return
+            return scheduler.endPass(mayHaveWork: isBehind, hasRunnableWork: hasReadsToServe)
         }
         for step in 0..<shards.count {
             let index = ShardIndex(
@@ -44,28 +41,25 @@ extension Replicas: ApplyHost {
                 budget -= apply(
                     index, budget: max(1, budget / max(1, waitingCount)), now: now, using: &services
                 )
-                if mayApply(index) {
-                    shards[index].isInBacklog = true
-                    backlog.add(index)
-                }
-            } else if firstToApply == ShardIndex(0) {
-                firstToApply = index
+                if mayApply(index) { scheduler.addToBacklog(index, &shards[index]) }
+            } else {
+                scheduler.skip(index)
             }
             waitingCount -= 1
         }
         applyBacklog(budget: budget, now: now, using: &services)
-        hasApplyBacklog = hasReadsToServe
-        mayHaveToApply = false
+        var (mayHaveWork, hasRunnableWork) = (false, hasReadsToServe)
         for index in shards.indices where !shards[index].isRetired {
             if shards[index].appliedIndex < shards[index].raft.commitIndex {
-                mayHaveToApply = true
-                if mayApplyNext(of: index) { hasApplyBacklog = true }
+                mayHaveWork = true
+                if mayApplyNext(of: index) { hasRunnableWork = true }
             }
             if !shards[index].roundReads.isEmpty {
-                mayHaveToApply = true
+                mayHaveWork = true
                 serveConfirmedReads(of: index, now: now, using: &services)
             }
         }
+        scheduler.endPass(mayHaveWork: mayHaveWork, hasRunnableWork: hasRunnableWork)
     }
 
     private var hasReadsToServe: Bool {
@@ -76,34 +70,33 @@ extension Replicas: ApplyHost {
     {
         var budget = budget
         while budget > 0 {
-            guard let chosen = backlog.current ?? chooseFromBacklog(using: &services) else {
+            guard let chosen = scheduler.backlog.current ?? chooseFromBacklog(using: &services)
+            else {
                 return
             }
             let cost = apply(chosen, budget: budget, now: now, using: &services)
             budget -= cost
             if mayApply(chosen) {
-                backlog.spend(
-                    cost, limit: exclusiveTurnCount * services.settings.applyBatchCommandCount)
+                scheduler.charge(cost, turnBudget: services.settings.applyBatchCommandCount)
             } else {
-                shards[chosen].isInBacklog = false
-                backlog.remove(chosen)
+                scheduler.removeFromBacklog(chosen, &shards[chosen])
             }
         }
     }
 
     private mutating func chooseFromBacklog(using services: inout LoopServices) -> ShardIndex? {
-        let ranks = backlog.shards.map { index in
+        let ranks = scheduler.backlog.shards.map { index in
             BacklogQueue.Rank(
                 isAskedFor: isAskedFor(index, using: &services),
                 entryCount: shards[index].raft.commitIndex - shards[index].appliedIndex)
         }
-        return backlog.choose(by: ranks)
+        return scheduler.chooseFromBacklog(by: ranks)
     }
 
     /// Whether clients wait for what the shard has yet to apply.
     private func isAskedFor(_ index: ShardIndex, using services: inout LoopServices) -> Bool {
         if !shards[index].roundReads.isEmpty || shards[index].oldestProposed != nil { return true }
-        if partlyApplied.contains(where: { $0.shard == index && $0.batch != nil }) { return true }
+        if scheduler.partialBatchByteCount(of: index) != nil { return true }
         return services.connections.isAwaited(shards[index].group)
     }
 
@@ -113,7 +106,7 @@ extension Replicas: ApplyHost {
     }
 
     private func mayApplyNext(of index: ShardIndex) -> Bool {
-        !shards[index].isRetired && shards[index].machine?.isReady == true && !hasFailed
+        !shards[index].isRetired && shards[index].machine?.isReady == true && !runState.hasFailed
             && (!shards[index].isResting || isPartlyApplied(index))
             && shards[index].appliedIndex.next != shards[index].haltIndex
             && shards[index].appliedIndex != shards[index].applyLimit
@@ -158,8 +151,8 @@ extension Replicas: ApplyHost {
         defer { applyMark.end() }
         let applier = applier(for: index, now: now)
         var applying =
-            if let position = partlyApplied.firstIndex(where: { $0.shard == index }) {
-                partlyApplied.remove(at: position)
+            if scheduler.isPartlyApplied(index) {
+                scheduler.takePartial(of: index)
             } else {
                 begin(entry, of: index, by: applier, now: now, using: &services)
             }
@@ -173,7 +166,7 @@ extension Replicas: ApplyHost {
             applying.number = applying.commandCount
         case .command where entry.index == shards[index].lifecycle.splitIndex:
             guard applySplit(entry, to: index, budget: budget, now: now, using: &services) else {
-                partlyApplied.append(applying)
+                scheduler.suspend(applying)
                 return budget
             }
         case .command, .noop, .configuration:
@@ -185,7 +178,7 @@ extension Replicas: ApplyHost {
                 &applying, budget: budget, present: present, &self, &services)
             shards[index].noteWork(services.executor.workInTurn &- workBefore)
             if applying.context.report.isSuspended {
-                partlyApplied.append(applying)
+                scheduler.suspend(applying)
                 lend(index, now: now, using: &services)
                 return cost
             }
@@ -197,7 +190,7 @@ extension Replicas: ApplyHost {
                 halt(index, before: entry, unknown, using: &services)
             }
             guard isDone else {
-                partlyApplied.append(applying)
+                scheduler.suspend(applying)
                 return cost
             }
         }
@@ -237,7 +230,7 @@ extension Replicas: ApplyHost {
             add(.capturesChanged(shards[index].group))
         }
         services.statistics.entriesApplied += 1
-        if changedShards.last != index { changedShards.append(index) }
+        background.noteChange(of: index)
         services.statistics.commandsApplied += applying.commandCount
         return cost
     }
@@ -280,7 +273,7 @@ extension Replicas: ApplyHost {
             indexSlots(by: services.cluster)
         case .expired(let reachedLimit):
             // The next tick continues any remaining work.
-            if reachedLimit { lastExpiryAt = .zero }
+            if reachedLimit { timers.makeExpiryDue() }
             shards[shard].expiryPacer.noteStep(reachedLimit: reachedLimit)
         case .evicted(let database, let byteCount, let history):
             evictor.record(history)
@@ -304,6 +297,3 @@ extension Replicas: ApplyHost {
         }
     }
 }
-
-/// For how many turns one shard of the backlog is applied alone before another may be chosen.
-private let exclusiveTurnCount = 8

@@ -7,19 +7,18 @@ import ShardState
 extension Replicas {
     /// Asks for another turn if there is such work.
     mutating func postBackgroundTurn(using services: inout LoopServices) {
-        defer { if !changedShards.isEmpty { changedShards.removeAll(keepingCapacity: true) } }
-        guard !isBackgroundTurnDue, !isStopping else { return }
-        if mayHaveBackgroundWork {
+        let hasWork: Bool?
+        if background.isTurnRequested || runState.isStopping {
+            hasWork = nil
+        } else if background.checksAllShards {
             startLoad(using: &services)
-            mayHaveBackgroundWork = hasBackgroundWork
-            guard mayHaveBackgroundWork else { return }
+            hasWork = hasBackgroundWork
         } else {
-            guard
-                canContinueSnapshot || changedShards.contains(where: { hasBackgroundWork(of: $0) })
-            else { return }
+            hasWork =
+                canContinueSnapshot
+                || background.changedShards.contains { hasBackgroundWork(of: $0) }
         }
-        isBackgroundTurnDue = true
-        services.outbox.post(.continueInBackground, to: .loop(services.settings.loopIndex))
+        background.endTurn(hasWork: hasWork, using: &services)
     }
 
     private var hasBackgroundWork: Bool {
@@ -39,9 +38,8 @@ extension Replicas {
 
     /// Does a slice of each kind of work.
     package mutating func continueInBackground(using services: inout LoopServices) {
-        isBackgroundTurnDue = false
-        mayHaveBackgroundWork = true
-        if hasFailed { return }
+        background.beginRequestedTurn()
+        if runState.hasFailed { return }
         continueSnapshot(using: &services)
         continueStateCheck(using: &services)
         if let index = roster.due.first(where: { shards[$0].machine?.hasGarbage == true }) {
@@ -97,7 +95,7 @@ extension Replicas {
 
     @inline(never)
     mutating func loadLogs(using services: inout LoopServices) {
-        for index in logLoader.shards where !isStopping {
+        for index in logLoader.shards where !runState.isStopping {
             logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
             if let read = logLoader.readAhead(
                 of: index,
@@ -133,7 +131,7 @@ extension Replicas {
     private mutating func failLoad(
         of file: JournalFile, _ reason: String, using services: inout LoopServices
     ) {
-        hasFailed = true
+        runState.fail()
         services.outbox.add(.stop(.diskFailure("\(file) can't be loaded: \(reason)")))
     }
 

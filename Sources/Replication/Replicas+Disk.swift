@@ -4,18 +4,11 @@ import Primitives
 import Sessions
 import ShardState
 
-/// A Raft group that has records in a batch of the journal, and is told when that is durable.
-struct UnsettledPersistence: Sendable {
-    var batch: UInt64
-    var shard: ShardIndex
-    /// What the group's ``RaftGroup/persistSequence`` was when the batch was closed.
-    var sequence: UInt64
-}
-
 extension Replicas {
     /// Closes the journal's open batch, if it holds anything.
     mutating func flushJournal(now: Moment, using services: inout LoopServices) {
-        guard journal.hasOpenRecords, let batch = journal.flush(now: now, into: &diskRequests)
+        guard journal.hasOpenRecords,
+            let batch = diskQueue.enqueue({ journal.flush(now: now, into: &$0) })
         else { return }
         noteRoomLeft(now: now, using: &services)
         for index in shards.indices {
@@ -25,19 +18,9 @@ extension Replicas {
             }
             guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
-            unsettled.append(
-                UnsettledPersistence(
+            diskQueue.add(
+                DiskQueue.Waiter(
                     batch: batch, shard: index, sequence: shards[index].raft.persistSequence))
-        }
-    }
-
-    mutating func emitDiskRequests(using services: inout LoopServices) {
-        guard !diskRequests.isEmpty else { return }
-        diskRequests.reverse()
-        while let request = diskRequests.popLast() {
-            requestsUnderWay.append(request)
-            diskRequestsBegan.append(services.executor.present.boot)
-            services.outbox.add(.disk(request))
         }
     }
 
@@ -45,43 +28,29 @@ extension Replicas {
     package mutating func diskCompleted(
         _ outcome: DiskOutcome, now: Moment, using services: inout LoopServices
     ) {
-        if hasFailed { return }
-        diskWatch.lastProgress = now.boot
-        noteDiskLatency(now: now, using: &services)
+        if runState.hasFailed { return }
+        let duration = diskQueue.measureSync(now: now.boot)
+        diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
+        if let duration { services.executor.note(.diskSync, nanoseconds: duration) }
         switch outcome {
         case .failed(let code, let operation):
             return failDisk(code: code, operation: operation, using: &services)
         case .full(let code, let operation):
-            requestsUnderWay.removeFirst()
+            diskQueue.completeOldest()
             journal.headRefused(now: now)
             return diskIsFull(code: code, operation: operation, now: now, using: &services)
         case .done: break
         }
-        if case .remove(.snapshot) = requestsUnderWay.removeFirst() {
+        if case .remove(.snapshot) = diskQueue.completeOldest() {
             snapshots.reserve.restore(now: now.boot)
         }
-        journal.completed(into: &diskRequests)
-        while let first = unsettled.first, first.batch <= journal.durableBatch {
-            unsettled.removeFirst()
+        diskQueue.enqueue { journal.completed(into: &$0) }
+        while let first = diskQueue.popWaiter(durableBatch: journal.durableBatch) {
             shards[first.shard].raft.persisted(
                 through: first.sequence, now: now, into: &raftEffects)
             handleRaftEffects(of: first.shard, now: now, using: &services)
         }
-        emitDiskRequests(using: &services)
-    }
-
-    /// Notes how long the oldest request took, if it was to make something durable.
-    private mutating func noteDiskLatency(now: Moment, using services: inout LoopServices) {
-        guard let began = diskRequestsBegan.popFirst(), let request = requestsUnderWay.first
-        else { return }
-        switch request {
-        case .write(_, _, _, sync: true), .sync:
-            let duration = now.boot.nanoseconds(since: began)
-            diskLatency.add(nanoseconds: duration)
-            diskWatch.note(milliseconds: Int(duration / 1_000_000), now: now.boot)
-            services.executor.note(.diskSync, nanoseconds: duration)
-        case .write, .createSegment, .recycleSegment, .trim, .writeHead, .remove: break
-        }
+        diskQueue.submit(using: &services)
     }
 
     /// The segment that ``DiskRequest/createSegment(_:byteCount:)`` asked for is there, or could not be
@@ -89,7 +58,7 @@ extension Replicas {
     package mutating func segmentMade(
         _ outcome: DiskOutcome, now: Moment, using services: inout LoopServices
     ) {
-        if hasFailed { return }
+        if runState.hasFailed { return }
         switch outcome {
         case .done: journal.segmentMade()
         case .full(let code, let operation):
@@ -102,7 +71,7 @@ extension Replicas {
     }
 
     mutating func failDisk(code: Int32, operation: String, using services: inout LoopServices) {
-        hasFailed = true
+        runState.fail()
         services.outbox.add(
             .stop(
                 .diskFailure(
@@ -125,12 +94,7 @@ extension Replicas {
                 dropEntries(of: index, downTo: share / 2)
             }
         }
-        for group in catchUpWindow.groups {
-            let index = shardIndexes[group]
-            let isBehind = index.map { shards[$0].appliedIndex < shards[$0].raft.commitIndex }
-            let applied = isBehind == true ? index.map { shards[$0].appliedIndex } : nil
-            catchUpWindow.release(through: applied, of: group)
-        }
+        releaseCatchUpWindow()
     }
 
     /// Drops a shard's oldest applied entries, until it holds no more than `byteCount`.
@@ -141,10 +105,7 @@ extension Replicas {
 
     /// Tells the Raft groups what the journal has released, and the journal what their followers still need.
     mutating func retainLogs(now: Moment, absentNodes: [NodeID]) {
-        guard now.boot.milliseconds(since: lastRetentionAt) >= RetentionPlan.intervalMilliseconds,
-            !isStopping
-        else { return }
-        lastRetentionAt = now.boot
+        guard !runState.isStopping, timers.takeRetention(now: now.boot) else { return }
         var plan = RetentionPlan(now: now.boot)
         // A dormant shard's followers have its whole log.
         for index in roster.due where !shards[index].isRetired {
@@ -161,11 +122,11 @@ extension Replicas {
                 plan.addStandby(shards[index].group, snapshot: shards[index].storedSnapshot)
             }
         }
-        journal.retain(plan.retention(in: journal), into: &diskRequests)
+        diskQueue.enqueue { journal.retain(plan.retention(in: journal), into: &$0) }
     }
 
     mutating func beginLogReads(using services: inout LoopServices) {
-        while !isStopping, let range = logReader.nextRead(in: journal) {
+        while !runState.isStopping, let range = logReader.nextRead(in: journal) {
             request(.readLog(range), .logPage, using: &services)
         }
     }

@@ -5,7 +5,7 @@ import RESP
 import Sessions
 import ShardState
 
-/// The two ends of a ``Loan``. It begins only while an entry is applied, which stays among ``partlyApplied`` meanwhile.
+/// The two ends of a ``Loan``. It begins only while an entry is applied, which stays partly applied meanwhile.
 extension Replicas {
     /// Hands the request that was just suspended to a worker thread, with its shard's state.
     @inline(never)
@@ -14,24 +14,23 @@ extension Replicas {
             preconditionFailure("no request is suspended")
         }
         request.isTraced = services.executor.scriptTrace.isOn
-        loanCount += 1
-        lastLentAt = now.boot
+        let number = scheduler.beginJob(of: index, now: now.boot)
         shards[index].local.pacing.noteLent(now: now.boot)
         let loan = Loan(
-            number: loanCount, kind: request.kind, database: request.context.database,
+            number: number, kind: request.kind, database: request.context.database,
             summary: shards[index].detailedSummary, since: now.boot)
         let entry = CrashMark(
             group: shards[index].group, replica: shards[index].replica,
             index: shards[index].appliedIndex.next)
         let machine = shards[index].lend(loan)
         scriptHeadroom.invalidate()
-        let job = WorkerJob(number: loanCount, shard: index, entry: entry, request, on: machine)
+        let job = WorkerJob(number: number, shard: index, entry: entry, request, on: machine)
         if job.awaitsGrant { park(job) } else { services.outbox.add(.work(job)) }
     }
 
     private mutating func park(_ job: WorkerJob) {
         shards[job.shard].loan?.waiting = WaitingScript(job)
-        mayAdmitScripts = true
+        scriptAdmission.noteWaitingScript()
     }
 
     /// Takes the state back, and concludes the request as if it had run here.
@@ -42,13 +41,12 @@ extension Replicas {
             preconditionFailure("job \(job.number) has not run")
         }
         let (index, local) = (job.shard, shards[job.shard].local)
-        guard shards[index].loan?.number == job.number,
-            let position = partlyApplied.firstIndex(where: { $0.shard == index })
+        guard shards[index].loan?.number == job.number, isPartlyApplied(index)
         else { return discard(machine, of: job, using: &services) }
         let growth = machine.memoryByteCount - shards[index].summary.memoryByteCount
         shards[index].endLoan(with: machine)
         shards[index].isResting = local.pacing.noteReturn(now: now.boot)
-        (mayHaveToApply, lastLentAt, machine.compactLimits) = (true, now.boot, compactLimits)
+        machine.compactLimits = compactLimits
         services.executor.add(outcome.records)
         if outcome.records.abortWarning != nil { services.statistics.abortedScripts += 1 }
         if let warning = outcome.records.abortWarning, now.boot >= local.nextAbortWarningAt {
@@ -62,7 +60,7 @@ extension Replicas {
         applyMark.end()
         if !job.request.isRead { local.replayWork += outcome.work }
         shards[index].noteWork(outcome.work)
-        partlyApplied[position].resume(after: job.request, context: context)
+        scheduler.endJob(job, context: context, now: now.boot)
         serveConfirmedReads(of: index, now: now, using: &services)
         // The writes that have waited must not be admitted by the former counts.
         if growth > 1 << 20 { watchMemory(now: now, using: &services) }
@@ -99,7 +97,7 @@ extension Replicas {
     /// Resumes the scripts whose grants are committed, and carries out the decisions of ``scriptAdmission``.
     @inline(never)
     package mutating func admitScripts(now: Moment, using services: inout LoopServices) {
-        guard !isJournalEnded else { return }
+        guard !runState.isJournalEnded else { return }
         endReservations(now: now, using: &services)
         var isAnyWaiting = false
         for index in shards.indices where shards[index].loan != nil {
@@ -122,7 +120,7 @@ extension Replicas {
             .map { shards[$0].group }
         scriptAdmission.endRounds(unless: led.contains)
         makeOffers(now: now, using: &services)
-        mayAdmitScripts = isAnyWaiting || !scriptAdmission.isIdle
+        scriptAdmission.endPass(isAnyWaiting: isAnyWaiting)
     }
 
     /// The first grant for the entry counts: two leaders may have logged one.
@@ -219,7 +217,7 @@ extension Replicas {
                 {
                     services.outbox.log(.warning, warning)
                 }
-                lastLentAt = now.boot
+                scheduler.noteRunningJob(now: now.boot)
                 shards[index].local.pacing.noteLent(now: now.boot)
             } else if !isPartlyApplied(index) {
                 let hasWork =

@@ -8,10 +8,8 @@ import ShardState
 /// leader sees in its log how far that is, and goes on.
 extension Replicas {
     mutating func continueMoves(now: Moment, using services: inout LoopServices) {
-        let elapsed = now.boot.milliseconds(since: lastMoveAt)
-        guard elapsed >= moveIntervalMilliseconds else { return }
-        lastMoveAt = now.boot
-        if awaitsChildren { followDirectory(now: now, using: &services) }
+        guard let elapsed = timers.takeMoves(now: now.boot) else { return }
+        if splits.awaitsChildren { followDirectory(now: now, using: &services) }
         for index in roster.due where shards[index].isLeader {
             splits.sampleLoad(of: index, shards[index].machine, milliseconds: elapsed)
             guard let next = nextConfiguration(of: index, now: now, using: &services) else {
@@ -117,7 +115,6 @@ extension Replicas {
     }
 }
 
-private let moveIntervalMilliseconds = 100
 /// A learner may vote if it lacks no more than this many entries, and was heard within this time.
 private let closeEntryCount = 256
 let closeSilenceMilliseconds = 1000

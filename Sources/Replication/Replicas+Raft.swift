@@ -154,7 +154,7 @@ extension Replicas {
         replica: ReplicaID, configuration: Configuration, now: Moment,
         using services: inout LoopServices
     ) {
-        guard shardIndexes[.directory] == nil, retired[.directory] == nil else { return }
+        guard shardIndexes[.directory] == nil, !retired.contains(.directory) else { return }
         hostWanted(
             .directory, replica: replica, configuration: configuration, now: now, using: &services)
     }
@@ -185,7 +185,7 @@ extension Replicas {
     /// Hosts the replicas that the directory wants here.
     package mutating func followDirectory(now: Moment, using services: inout LoopServices) {
         let (state, node) = (services.cluster.directory, services.settings.nodeID)
-        awaitsChildren = false
+        splits.forgetAwaitedChildren()
         roster.sweepSoon()
         for (group, record) in state.shards {
             guard let replica = record.replica(on: node) else { continue }
@@ -224,8 +224,8 @@ extension Replicas {
         comingFrom slot: SlotID?, now: Moment, using services: inout LoopServices
     ) {
         guard services.cluster.loop(of: group) == services.settings.loopIndex else { return }
-        if let slot, retired[group] == nil, isStillWithParent(group, firstSlot: slot) {
-            awaitsChildren = true
+        if let slot, !retired.contains(group), isStillWithParent(group, firstSlot: slot) {
+            splits.noteAwaitedChild()
         } else {
             hostWanted(
                 group, replica: replica, configuration: configuration, now: now, using: &services)
@@ -325,9 +325,7 @@ extension Replicas {
 
     /// Proposes the removal of keys whose deadline has passed, where there are any.
     mutating func proposeExpiry(now: Moment, using services: inout LoopServices) {
-        // Every 100 ms, also if a tick comes a little early.
-        guard now.boot.milliseconds(since: lastExpiryAt) >= 95 else { return }
-        lastExpiryAt = now.boot
+        guard timers.takeExpiry(now: now.boot) else { return }
         for index in roster.due where shards[index].isLeader && shards[index].isReady {
             guard !shards[index].isExpiring, appendExpiry(to: index, now: now, using: &services)
             else { continue }
@@ -408,7 +406,7 @@ extension Replicas {
     mutating func handleRaftEffects(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        mayHaveToApply = true
+        scheduler.notePossibleWork()
         guard !raftEffects.isEmpty else {
             // A transfer to a follower that can't be sent anything yet starts without an effect.
             if shards[index].raft.isTransferring { shards[index].viewTurn = 0 }
@@ -479,7 +477,9 @@ extension Replicas {
             startTransfer(of: index, to: member, now: now, using: &services)
         case .needsEntries(let member, let first) where first >= shards[index].raft.firstIndex:
             logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
-            if !isStopping, let read = logLoader.read(index, from: first, for: member.replica) {
+            if !runState.isStopping,
+                let read = logLoader.read(index, from: first, for: member.replica)
+            {
                 request(read, .payloads, using: &services)
             }
         case .needsEntries(let member, let first):

@@ -241,10 +241,7 @@ extension Replicas {
         operation.readFloor = shards[shard].machine?.lastReadScriptTime ?? 0
         let last = services.connections[requester.session].lastWrite(to: shard)
         if hasLease, last > shards[shard].resolvedOperation {
-            if let part = partlyApplied.firstIndex(where: { $0.holds(last, of: shard) }) {
-                partlyApplied[part].batch?.addRead(request, operation)
-                return
-            }
+            if scheduler.addRead(request, operation, behind: last, of: shard) { return }
             if let batch = shards[shard].proposedIndex(holding: last) {
                 shards[shard].proposed[batch].batch.addRead(request, operation)
                 shards[shard].proposedByteCount += request.count

@@ -8,22 +8,14 @@ import Telemetry
 
 /// What the replicas report: to the home core, and for `INFO` and the metrics.
 extension Replicas {
-    /// Tells the home which replicas must not be used, when that changes and once a second.
-    mutating func reportQuarantines(isFull: Bool, using services: inout LoopServices) {
-        let replicas = retired.compactMap { $1.report(of: $0, by: services.cluster) }
-        guard haveQuarantinesChanged || isFull && !replicas.isEmpty else { return }
-        haveQuarantinesChanged = false
-        services.outbox.post(.quarantines(replicas), to: .home)
-    }
-
     /// Reports the groups that changed, and once a second all of them, to the home core; more often after the start, when
     /// the home waits for them to catch up.
     package mutating func reportStatus(now: Moment, using services: inout LoopServices) {
-        let isStart = now.boot.milliseconds(since: startedAt) < 10_000
-        let isFull = now.boot.milliseconds(since: lastStatusAt) >= (isStart ? 100 : 1000)
-        if isFull { lastStatusAt = now.boot }
+        let isFull = timers.takeStatus(now: now.boot)
         var reports: [GroupStatus] = []
-        reportQuarantines(isFull: isFull, using: &services)
+        if let replicas = retired.takeReport(isFull: isFull, by: services.cluster) {
+            services.outbox.post(.quarantines(replicas), to: .home)
+        }
         if isFull {
             services.outbox.post(
                 .condition(
@@ -49,10 +41,7 @@ extension Replicas {
     /// Where the log takes long to begin: tells the home core how far the replicas are, and what is wrong with the disk.
     /// Otherwise the node would count as ready, by what other nodes say of its shards.
     package mutating func reportClosedLog(now: Moment, using services: inout LoopServices) {
-        guard now.boot.milliseconds(since: startedAt) >= 500,
-            now.boot.milliseconds(since: lastStatusAt) >= 1000
-        else { return }
-        lastStatusAt = now.boot
+        guard timers.takeClosedLogStatus(now: now.boot) else { return }
         let reports = shards.indices.filter { !shards[$0].isRetired }.map {
             status(of: $0, now: now)
         }
@@ -82,7 +71,7 @@ extension Replicas {
         status.byteCount = state.memoryByteCount
         if shards[index].isLeader, !isSplitting(index), let machine = shards[index].machine {
             status.halves = splits.halves(
-                of: index, machine, byteCount: status.byteCount, seed: turn)
+                of: index, machine, byteCount: status.byteCount, seed: views.turn)
         }
         status.lastTerm = shards[index].raft.lastTerm
         status.requestCount = state.requestCount
@@ -147,9 +136,9 @@ extension Replicas {
         report.obtainableByteCount = min(memory.obtainable, memory.limit)
         report.queueReserveByteCount = queueReserveByteCount
         report.backlog = reportedBacklog
-        report.queues.diskRequestCount = requestsUnderWay.count
+        report.queues.diskRequestCount = diskQueue.inFlightCount
         report.commitLatency = commitLatency
-        report.diskLatency = diskLatency
+        report.diskLatency = diskQueue.syncLatency
         report.segmentCount = journal.fileCount
         report.hindrance = hindrance
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0

@@ -13,7 +13,7 @@ extension Replicas {
     /// What routing needs to know of a group, worked out again when something has happened to it.
     @inline(__always)
     package mutating func view(of shard: ShardIndex, now: Moment) -> RaftView {
-        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        if shards[shard].viewTurn != views.turn { makeView(of: shard, now: now) }
         return shards[shard].view
     }
 
@@ -21,7 +21,7 @@ extension Replicas {
     package mutating func leads(_ slot: SlotID, in group: GroupID, term: Term, now: Moment) -> Bool
     {
         guard let shard = shard(of: slot) else { return false }
-        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        if shards[shard].viewTurn != views.turn { makeView(of: shard, now: now) }
         return shards[shard].view.isLeader && shards[shard].view.term == term
             && shards[shard].group == group
     }
@@ -29,18 +29,17 @@ extension Replicas {
     /// Whether this node leads the shard, and no request has to be looked at for its keys.
     @inline(__always)
     package mutating func servesAnyKey(_ shard: ShardIndex, now: Moment) -> Bool {
-        if shards[shard].viewTurn != turn { makeView(of: shard, now: now) }
+        if shards[shard].viewTurn != views.turn { makeView(of: shard, now: now) }
         return shards[shard].view.isLeader && !shards[shard].view.isHalted
             && shards[shard].machine?.hasShardedStreams == false
     }
 
     @inline(never)
     private mutating func makeView(of shard: ShardIndex, now: Moment) {
-        let tag = viewAudit.tag(of: turn)
         // An audit must have no effect: without it, the cached view would have been used.
-        let isAudit = shards[shard].viewTurn == tag
+        let isAudit = views.isAudit(shards[shard].viewTurn)
         let isAsleep = shards[shard].raft.isAsleep
-        if !isPolling, !isAudit { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
+        if !views.isPolling, !isAudit { shards[shard].use.note(now: now.boot, isAsleep: isAsleep) }
         if isAsleep, !isAudit { activate(shard) }
         if !isAudit { shards[shard].window.age(now: now.boot) }
         let standing = shards[shard].raft.standing(now: now)
@@ -65,11 +64,10 @@ extension Replicas {
             level: shards[shard].level,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         guard !isAudit else {
-            return viewAudit.compare(
+            return views.compare(
                 shards[shard].view, with: fresh, of: shards[shard].group, now: now.boot)
         }
-        // A polled view is not cached, or the next request would not be noted as a use.
-        (shards[shard].view, shards[shard].viewTurn) = (fresh, isPolling ? 0 : tag)
+        (shards[shard].view, shards[shard].viewTurn) = (fresh, views.tag)
     }
 
     /// The first key of a client's request that is a sharded stream's, going by what is applied.

@@ -5,35 +5,6 @@ import Primitives
 import Sessions
 import ShardState
 
-/// A replica that was here and must never be used again: it is quarantined, or another one took its
-/// place. An older state of the directory may still name it, and it would then be hosted with an empty log,
-/// without what it promised.
-struct RetiredReplica: Sendable {
-    var replica: ReplicaID
-    /// What is wrong with it; `nil` for one that has moved away.
-    var quarantine: String?
-    /// The metadata leader that has supplied its lost ID since this process started. Its successor is then newer than any corruption of the WAL.
-    var learnedFrom: NodeID?
-    /// The highest ID that the corrupt WAL can have held, which may be above the learned one.
-    var newestLost = ReplicaID.unknown
-
-    /// The replica of the group that this node needs rebuilt, if any.
-    func report(of group: GroupID, by cluster: borrowing ClusterView) -> QuarantinedReplica? {
-        let node = cluster.nodeID
-        let planned = cluster.directory.shards[group]?.target.first { $0.node == node }?.replica
-        // Cancelling a move restores the last confirmed replica, even if an unfinished rebuild has replaced it.
-        if replica != .unknown, replica.rawValue < cluster.directory.nextReplica,
-            let planned, planned < replica
-        {
-            return QuarantinedReplica(
-                group: group, replica: planned, reason: "its rebuild was abandoned")
-        }
-        var lost = replica
-        if let planned, planned <= newestLost { lost = max(replica, planned) }
-        return quarantine.map { QuarantinedReplica(group: group, replica: lost, reason: $0) }
-    }
-}
-
 extension Quarantine {
     /// For a replica that the journal may have held, and has no record of.
     package static let lost = Quarantine(what: "what the journal held of it is lost")
@@ -48,8 +19,7 @@ extension Replicas {
         let isMoved = quarantine == .movedAway
         // Without its ID, no later replica is known to be new. The node must ask for one if the shard returns.
         let reason = !isMoved ? quarantine : replica == .unknown ? Quarantine.lost : nil
-        retired[group] = RetiredReplica(replica: replica, quarantine: reason?.description)
-        haveQuarantinesChanged = true
+        retired.add(replica, of: group, quarantine: reason?.description)
         guard !isMoved else { return }
         services.outbox.log(
             .error, "replica \(replica) of group \(group) is quarantined: \(quarantine)")
@@ -76,7 +46,7 @@ extension Replicas {
         handleSnapshotEffects(using: &services)
         abandonLoan(of: index, using: &services)
         dropPartlyApplied(of: index, using: &services)
-        unsettled.removeAll { $0.shard == index }
+        diskQueue.removeWaiters(of: index)
         shards[index].hasRecordsToFlush = false
         shards[index].lifecycle.retire()
         roster.activate(index)
@@ -101,10 +71,9 @@ extension Replicas {
         shardIndexes[group] = nil
         indexSlots(by: services.cluster)
         leadershipChanged(of: index, term: .zero, leader: nil, now: now, using: &services)
-        retired[group] = RetiredReplica(
-            replica: shards[index].replica,
+        retired.add(
+            shards[index].replica, of: group,
             quarantine: quarantine == .movedAway ? nil : quarantine.description)
-        haveQuarantinesChanged = true
         journal.append(.quarantined(group, quarantine))
         if quarantine == .movedAway {
             services.outbox.post(.replicaDropped(group, shards[index].replica), to: .home)
@@ -122,17 +91,13 @@ extension Replicas {
             guard shards[index].replica < replica else { return }
             retire(index, as: .movedAway, now: now, using: &services)
         }
-        if retired[group] == nil, mayBeLost, journal.mayHaveLostGroups {
+        if !retired.contains(group), mayBeLost, journal.mayHaveLostGroups {
             noteLost(group, configuration: configuration, using: &services)
         }
-        if let dead = retired[group] {
-            guard
-                dead.replica != .unknown && max(dead.replica, dead.newestLost) < replica
-                    || services.settings.fault == .retiredReplicaVotes
-            else { return }
-            if dead.learnedFrom != nil { replicaAfterCorruption = replica }
-            retired[group] = nil
-            haveQuarantinesChanged = true
+        if retired.contains(group) {
+            guard retired.replace(in: group, by: replica, fault: services.settings.fault) else {
+                return
+            }
             journal.append(.groupRemoved(group))
         }
         host(new: group, replica: replica, configuration: configuration, now: now, using: &services)
@@ -149,49 +114,42 @@ extension Replicas {
 
     /// Ends the distrust of new replicas that corruption has caused, once the followed metadata names all that the WAL can have lost.
     /// Otherwise a split that this node misses would leave the child a voter short.
-    package mutating func settleLostGroups(using services: inout LoopServices) {
+    mutating func settleLostGroups(using services: inout LoopServices) {
         let state = services.cluster.directory
-        guard journal.mayHaveLostGroups, hasMetadataCaughtUp, !awaitsChildren,
-            let witness = replicaAfterCorruption,
-            witness.rawValue < state.nextReplica
+        guard journal.mayHaveLostGroups, !splits.awaitsChildren,
+            retired.coversLostGroups(nextReplica: state.nextReplica)
         else { return }
         let absent = ([.directory] + state.shards.keys + state.splits.values.map(\.child)).filter {
             services.cluster.loop(of: $0) == services.settings.loopIndex && shardIndexes[$0] == nil
-                && retired[$0] == nil
+                && !retired.contains($0)
         }
         guard !absent.contains(.directory) else { return }
         // After a restart, older metadata may name a replica whose record of departure was lost.
         let newest = ReplicaID(state.nextReplica - 1)
-        for group in absent where retired[group] == nil {
+        for group in absent where !retired.contains(group) {
             journal.append(.groupCreated(group, newest, Configuration(voters: [])))
             journal.append(.quarantined(group, .movedAway))
             recover(retired: group, newest, .movedAway, using: &services)
         }
         journal.append(.lostGroupsSettled)
-        replicaAfterCorruption = nil
+        retired.noteLostGroupsSettled()
     }
 
-    /// The leader of group 0 says which replica is this node's. The ID may be older than one that a corrupt WAL has lost:
-    /// the leader may be deposed, or a move may have superseded a rebuild.
+    /// The metadata is no longer a replay of earlier states.
+    package mutating func noteMetadataCaughtUp(using services: inout LoopServices) {
+        retired.noteMetadataCaughtUp()
+        settleLostGroups(using: &services)
+    }
+
+    /// The metadata leader says which replica is this node's.
     package mutating func learnReplica(
         _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, from leader: NodeID,
         now: Moment, using services: inout LoopServices
     ) {
-        let isUnknown = retired[group]?.replica == .unknown
-        if group != .directory {
-            // The leader repeats its answer. Once the metadata has caught up, it has allocated every ID that was ever here.
-            guard isUnknown, hasMetadataCaughtUp else { return }
-            retired[group]?.newestLost = ReplicaID(services.cluster.directory.nextReplica - 1)
-        } else if let dead = retired[group], let first = dead.learnedFrom, first != leader {
-            // An ID is only known to be new if the same leader has named an older one since the corruption.
-            guard replica >= dead.replica else { return }
-        } else if !isUnknown {
-            return hostWanted(
-                group, replica: replica, configuration: configuration, now: now, using: &services)
-        }
-        retired[group]?.replica = replica
-        retired[group]?.learnedFrom = leader
-        haveQuarantinesChanged = true
+        let next = services.cluster.directory.nextReplica
+        guard retired.learn(replica, of: group, from: leader, nextReplica: next) else { return }
+        hostWanted(
+            group, replica: replica, configuration: configuration, now: now, using: &services)
     }
 
     /// Drops a replica that is no member of its shard any more, unless a leader talks to it: one that goes by an older

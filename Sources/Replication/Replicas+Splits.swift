@@ -24,7 +24,7 @@ extension Replicas {
             handleSnapshotEffects(using: &services)
         }
         for index in splits.endDraining() { shards[index].viewTurn = 0 }
-        for (group, plan) in services.cluster.directory.splits where !isStopping {
+        for (group, plan) in services.cluster.directory.splits where !runState.isStopping {
             guard let index = shardIndexes[group],
                 SplitCoordinator.mayPropose(plan, to: shards[index], now: now)
             else { continue }
@@ -164,7 +164,7 @@ extension Replicas {
             while let entry = shards[index].entry(at: next) {
                 next = next.next
                 guard let child = EntryPayload.split(by: entry)?.child, shardIndexes[child] == nil,
-                    retired[child] == nil
+                    !retired.contains(child)
                 else { continue }
                 noteLost(child, configuration: Configuration(voters: []), using: &services)
             }

@@ -11,7 +11,7 @@ extension Replicas {
 
     /// Asks for a comparison where the last one is long ago; of one shard at a time.
     mutating func proposeStateChecks(now: Moment, using services: inout LoopServices) {
-        guard services.settings.stateCheckMilliseconds > 0, !isStopping,
+        guard services.settings.stateCheckMilliseconds > 0, !runState.isStopping,
             !roster.due.contains(where: { shards[$0].check.digest != nil }),
             let index = roster.due.first(where: {
                 isStateCheckDue($0, now: now, services)

@@ -1,7 +1,6 @@
 import CatchUp
 import Commands
 import Consensus
-import DequeModule
 import Journal
 import NodeProtocol
 import Primitives
@@ -19,50 +18,33 @@ package struct Replicas: ~Copyable {
     /// Which entry is being applied: a handler of fatal signals reads it, to tell which entry ended the
     /// process.
     package let applyMark = ApplyMark()
-    /// The number of the present turn, from 1.
-    package var turn: UInt64 = 1
-    var viewAudit: ViewAudit
+    package var views: ViewCache
 
     package var shards = TypedArray<ShardIndex, Shard>()
-    package var shardIndexes = SortedMap<GroupID, ShardIndex>()
+    package internal(set) var shardIndexes = SortedMap<GroupID, ShardIndex>()
     /// The index in ``shards`` of each slot's shard; -1 where it is not hosted here.
     private var shardOfSlot = [Int16](repeating: -1, count: SlotID.count)
     /// What a Raft group has asked for in the call that is being carried out.
     var raftEffects: [RaftEffect] = []
-    /// Replicas that were here, by group, unless another of the group is here now.
-    var retired = SortedMap<GroupID, RetiredReplica>()
-    var haveQuarantinesChanged = false
+    var retired = RetiredReplicas()
     /// `WAIT`s of this node's clients.
-    package var waits = ReplicaWaits()
+    var waits = ReplicaWaits()
     var blocked = BlockedClients()
     /// Read index requests and responses, which the event loop handles at the end of the turn.
     package var readIndexMessages: [RaftMessage] = []
     /// See ``ReplicaEvent``.
     private(set) var events: [ReplicaEvent] = []
     /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).
-    package var compactLimits = LoopParameters().compactLimits
+    var compactLimits = LoopParameters().compactLimits
 
     /// `notify-keyspace-events`.
     package var eventClasses = EventClasses()
     /// Whether a shard may have something for its ``Audience``.
-    package var hasAudience = false
+    package internal(set) var hasAudience = false
 
     // Applying.
 
-    /// Whether shards have more to apply than the last turn could.
-    package var hasApplyBacklog = false
-    /// Whether a shard may have an entry that is committed and not applied, or reads that wait for a round. Only a call of its Raft
-    /// group makes that so.
-    var mayHaveToApply = true
-    /// The shard that the next turn applies first.
-    var firstToApply = ShardIndex(0)
-    /// The shards that have more to apply than their share of a turn.
-    package var backlog = BacklogQueue()
-    /// Entries that are applied only in part yet; one for each shard at most.
-    var partlyApplied: [PartlyAppliedEntry] = []
-    /// How many requests have gone to worker threads, and when one last had a shard's state.
-    var loanCount: UInt64 = 0
-    package var lastLentAt = Instant.zero
+    package internal(set) var scheduler = ApplyScheduler()
     /// Entries applied since ``takeApplied()``; only while the settings ask for it.
     private var applied: [AppliedEntry] = []
     /// Empty arrays, whose memory is used for the operations of the next batches.
@@ -75,26 +57,16 @@ package struct Replicas: ~Copyable {
     // Disk.
 
     package var journal: Journal
-    var diskRequests: [DiskRequest] = []
-    /// Those that are not complete, and when the disk was asked.
-    package var requestsUnderWay = Deque<DiskRequest>()
-    var diskRequestsBegan = Deque<Instant>()
+    package internal(set) var diskQueue = DiskQueue()
     package var diskWatch: DiskWatch
     package var memory = MemoryWatch()
     package var evictor = Evictor()
     package var writeGate = WriteGate() {
         didSet { for index in shards.indices { shards[index].viewTurn = 0 } }
     }
-    package var scriptHeadroom = ScriptHeadroom()
+    package internal(set) var scriptHeadroom = ScriptHeadroom()
     package var scriptAdmission = ScriptAdmission()
-    /// Whether a script may wait for a grant, or ``scriptAdmission`` may have work.
-    package var mayAdmitScripts = false
-    var unsettled = Deque<UnsettledPersistence>()
-    package var isStopping = false
-    /// Whether the journal's last record, that of a clean stop, is written or being written.
-    package var isJournalEnded = false
-    /// Whether the node must end: its disk has failed, or it holds something that it can't read.
-    package var hasFailed = false
+    package var runState = RunState()
 
     // Snapshots.
 
@@ -106,40 +78,21 @@ package struct Replicas: ~Copyable {
     // Lagging replicas.
     var logLoader: LogLoader
     var logReader = LogReader()
-    var catchUpWindow: CatchUpWindow
-    var lastRetentionAt = Instant.zero
+    private var catchUpWindow: CatchUpWindow
 
     // Splits.
 
     package var splits = SplitCoordinator()
-    /// Whether the directory wants a replica of a child here that its parent has yet to make.
-    var awaitsChildren = false
-    /// A replica whose ID was allocated after any corruption of the WAL; see ``settleLostGroups(using:)``.
-    var replicaAfterCorruption: ReplicaID?
-    /// Until then, the metadata may be a replay of earlier states.
-    package var hasMetadataCaughtUp = false
 
     // What is done now and then.
 
-    package var roster = TickRoster()
+    package internal(set) var roster = TickRoster()
     var sharedHeartbeats: SharedHeartbeats
-    /// Set while periodic work asks for views, which must not keep shards awake.
-    package var isPolling = false
-    /// Whether the loop has sent itself ``CoreMessage/continueInBackground``.
-    var isBackgroundTurnDue = false
-    /// Whether any shard may have work that no client waits for. Looked for after each tick, since to look at all shards
-    /// costs more than a turn with few requests.
-    var mayHaveBackgroundWork = true
-    /// The shards to which this turn has applied something: they may have such work too.
-    var changedShards: [ShardIndex] = []
-    let startedAt: Instant
-    var lastStatusAt = Instant.zero
-    var lastExpiryAt = Instant.zero
-    var lastMoveAt = Instant.zero
+    var background = BackgroundSchedule()
+    var timers: PeriodicTimers
 
-    package var busyKeySearch = BusyKeySearch()
-    package var commitLatency = LatencyHistogram()
-    var diskLatency = LatencyHistogram()
+    package private(set) var busyKeySearch = BusyKeySearch()
+    package internal(set) var commitLatency = LatencyHistogram()
 
     /// Restores the replicas from their journal. See
     /// ``LoopCore/init(settings:recovery:disk:crashes:bootID:seed:now:)``.
@@ -148,8 +101,8 @@ package struct Replicas: ~Copyable {
         bootID: UInt64, now: Moment, using services: inout LoopServices
     ) throws(LoopStartFailure) {
         self.bootID = bootID
-        viewAudit = ViewAudit(isOn: services.settings.tracksHistory)
-        startedAt = now.boot
+        views = ViewCache(audits: services.settings.tracksHistory)
+        timers = PeriodicTimers(now: now.boot)
         sharedHeartbeats = SharedHeartbeats(
             electionMilliseconds: services.settings.raft.electionMilliseconds)
         saves = Saves(now: now)
@@ -177,10 +130,10 @@ package struct Replicas: ~Copyable {
     ///
     /// - Returns: Whether the journal is open: before, nothing may rely on what was recovered.
     package mutating func tickDisk(now: Moment, using services: inout LoopServices) -> Bool {
-        mayHaveBackgroundWork = true
+        background.checkAllShards()
         if hindrance != .none { roster.sweepSoon() }
         roster.beginTick(now: now.boot)
-        journal.tick(now: now, into: &diskRequests)
+        diskQueue.enqueue { journal.tick(now: now, into: &$0) }
         watchDisk(now: now, using: &services)
         return journal.isOpen
     }
@@ -241,14 +194,14 @@ package struct Replicas: ~Copyable {
     }
 
     package mutating func beginTurn() {
-        turn += 1
+        views.beginTurn()
         // The last two steps for keys behind which no other request came.
         prefetchAwaitedKeys()
         prefetchAwaitedKeys()
     }
 
     /// Whether the disk is free for what has reached the shards.
-    package var canFlush: Bool { journal.canFlush && !isJournalEnded }
+    package var canFlush: Bool { journal.canFlush && !runState.isJournalEnded }
 
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
@@ -264,11 +217,11 @@ package struct Replicas: ~Copyable {
     /// Ends the journal of a loop that is to stop once nothing waits to be written to it; nothing is taken in from
     /// then on.
     package mutating func endJournal(now: Moment, using services: inout LoopServices) {
-        guard isStopping, !isJournalEnded, journal.isOpen, journal.canFlush,
+        guard runState.isStopping, !runState.isJournalEnded, journal.isOpen, journal.canFlush,
             !journal.hasOpenRecords,
             !shards.indices.contains(where: { shards[$0].hasToPropose })
         else { return }
-        isJournalEnded = true
+        runState.endJournal()
         journal.append(.cleanStop)
         flushJournal(now: now, using: &services)
     }
@@ -277,7 +230,7 @@ package struct Replicas: ~Copyable {
         memory.isJustCounted = false
         if logLoader.isActive { loadLogs(using: &services) }
         if sharedHeartbeats.isAnyDue { sendSharedHeartbeats(using: &services) }
-        emitDiskRequests(using: &services)
+        diskQueue.submit(using: &services)
         postBackgroundTurn(using: &services)
     }
 
@@ -380,6 +333,16 @@ package struct Replicas: ~Copyable {
             of: message.group)
     }
 
+    /// Frees the part of the ``CatchUpWindow`` that applied entries occupied.
+    mutating func releaseCatchUpWindow() {
+        for group in catchUpWindow.groups {
+            let index = shardIndexes[group]
+            let isBehind = index.map { shards[$0].appliedIndex < shards[$0].raft.commitIndex }
+            let applied = isBehind == true ? index.map { shards[$0].appliedIndex } : nil
+            catchUpWindow.release(through: applied, of: group)
+        }
+    }
+
     private mutating func keep(payload: Span<UInt8>, of group: GroupID) -> SharedBytes {
         guard let index = shardIndexes[group] else { return SharedBytes(copying: payload) }
         return shards[index].payloads.keep(payload)
@@ -428,7 +391,7 @@ package struct Replicas: ~Copyable {
     package mutating func takeApplied() -> [AppliedEntry] { exchange(&applied, with: []) }
 
     /// The first stale ``RaftView`` that was used; only while the settings ask for the history.
-    package var staleView: String? { viewAudit.finding }
+    package var staleView: String? { views.finding }
 
     /// The first invariant of a replica that does not hold. The simulator asks between turns.
     package func brokenInvariant(of index: ShardIndex) -> String? {

@@ -13,6 +13,8 @@ package struct SplitCoordinator: ~Copyable {
     private var draining: [ShardIndex] = []
     /// For each child without a snapshot, the replica whose log has its initial state.
     private var parents = SortedMap<ShardIndex, ShardIndex>()
+    /// Whether the metadata wants a child's replica here that its parent has yet to create.
+    private(set) var awaitsChildren = false
 
     // MARK: Size and load
 
@@ -87,6 +89,9 @@ package struct SplitCoordinator: ~Copyable {
     mutating func endDraining() -> [ShardIndex] { exchange(&draining, with: []) }
 
     // MARK: Children without a snapshot
+
+    mutating func noteAwaitedChild() { awaitsChildren = true }
+    mutating func forgetAwaitedChildren() { awaitsChildren = false }
 
     mutating func link(_ child: ShardIndex, toParent parent: ShardIndex) {
         assert(child != parent, "a replica is its own parent")

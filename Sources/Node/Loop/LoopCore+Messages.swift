@@ -25,7 +25,7 @@ extension LoopCore {
     private mutating func receive(
         _ frame: PeerFrame, from node: NodeID, isRelayed: Bool, now: Moment
     ) {
-        guard replicas.journal.isOpen, !replicas.isJournalEnded else { return }
+        guard replicas.journal.isOpen, !replicas.runState.isJournalEnded else { return }
         services.executor.present = now
         do throws(DecodingFailure) {
             switch frame.type {
@@ -490,7 +490,7 @@ extension LoopCore {
     /// Takes a message from another core of this node.
     package mutating func received(_ message: CoreMessage, from sender: CoreID, now: Moment) {
         switch message {
-        case _ where replicas.isJournalEnded: break
+        case _ where replicas.runState.isJournalEnded: break
         case .hostDirectory(let replica, let configuration):
             replicas.hostDirectory(
                 replica: replica, configuration: configuration, now: now, using: &services)
@@ -538,8 +538,7 @@ extension LoopCore {
             preconditionFailure("\(sender) told a loop what only homes are told")
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
-            replicas.hasMetadataCaughtUp = true
-            replicas.settleLostGroups(using: &services)
+            replicas.noteMetadataCaughtUp(using: &services)
             access.noteRecovered(nil)
             adoptUsers(now: now)
             access.goByUsers(.current, subscribers, &services)
@@ -585,7 +584,7 @@ extension LoopCore {
 
     /// Takes work from another event loop of this node.
     package mutating func received(relayed work: RelayedWork, from loop: Int, now: Moment) {
-        if !replicas.isJournalEnded { receive(work, from: loop, now: now) }
+        if !replicas.runState.isJournalEnded { receive(work, from: loop, now: now) }
         if replicas.hasEvents { takeReplicaEvents(now: now) }
     }
 

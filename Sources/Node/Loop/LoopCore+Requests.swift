@@ -27,7 +27,7 @@ extension LoopCore {
     ///   - bytes: What was read; not kept beyond the call.
     ///   - now: The time, read after the bytes were.
     package mutating func clientReceived(_ id: ConnectionID, _ bytes: Span<UInt8>, now: Moment) {
-        guard let index = services.connections.session(id), !replicas.isJournalEnded,
+        guard let index = services.connections.session(id), !replicas.runState.isJournalEnded,
             !services.connections[index].isClosing
         else { return }
         services.executor.present = now

@@ -100,7 +100,7 @@ package struct LoopCore: ~Copyable {
 
     /// Lets time pass: elections, heartbeats, timeouts. Called every 10 ms, or every 50 ms while ``idleMark`` stays the same.
     package mutating func tick(now: Moment) {
-        if replicas.isJournalEnded { return }
+        if replicas.runState.isJournalEnded { return }
         services.executor.present = now
         services.stalls.tick(now: now.boot)
         tickQueries(now: now.boot)
@@ -125,12 +125,12 @@ package struct LoopCore: ~Copyable {
         replicas.proposeOwnEntries(now: now, using: &services)
         takeReplicaEvents(now: now)
         if subscribers.isActive {
-            replicas.isPolling = true
+            replicas.views.isPolling = true
             for group in subscribers.feeds.groups {
                 subscribers.checkTimeouts(of: group, now: now.boot, using: &services)
             }
             aimFeeds(now: now)
-            replicas.isPolling = false
+            replicas.views.isPolling = false
             subscribers.tick(now: now.boot, using: &services)
         }
         if subscribers.monitors.areThere, subscribers.tickMonitors(now: now.boot, using: &services)
@@ -172,7 +172,7 @@ package struct LoopCore: ~Copyable {
     /// Ends a turn: the writes that reached the shards since the last one become entries, and everything that
     /// was collected for clients, nodes and the disk is sent.
     package mutating func endTurn(now: Moment) {
-        if replicas.hasFailed { return }
+        if replicas.runState.hasFailed { return }
         services.executor.present = now
         replicas.beginTurn()
         if services.connections.probesReplies || services.connections.budget.isExceeded {
@@ -185,7 +185,9 @@ package struct LoopCore: ~Copyable {
         useArrivals(now: now)
         if !replicas.readIndexMessages.isEmpty { receiveReadIndexMessages(now: now) }
         replicas.applyCommitted(now: now, using: &services)
-        if replicas.mayAdmitScripts { replicas.admitScripts(now: now, using: &services) }
+        if replicas.scriptAdmission.mayHaveWork {
+            replicas.admitScripts(now: now, using: &services)
+        }
         if !followerReads.isIdle { serveFollowerReads(now: now) }
         if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
         if services.cluster.finishSplits() { followShards(now: now) }
@@ -237,7 +239,7 @@ package struct LoopCore: ~Copyable {
         let hasAdmitted = overload.isActive && overload.endTurn(now: now, &services.connections)
         hasWaitedForTurn = services.isTurnSpent || hasExchanged || hasAdmitted
         services.endTurn()
-        if hasWaitedForTurn || replicas.hasApplyBacklog {
+        if hasWaitedForTurn || replicas.scheduler.hasRunnableWork {
             services.outbox.post(.continueApplying, to: .loop(services.settings.loopIndex))
         }
         replicas.endTurn(using: &services)
@@ -270,7 +272,9 @@ package struct LoopCore: ~Copyable {
             services.connections.resumeInput(of: index, into: &services.outbox)
             services.connections.limitInput(of: index, into: &services.outbox)
         }
-        if !replicas.hasApplyBacklog { replicas.applyCommitted(now: now, using: &services) }
+        if !replicas.scheduler.hasRunnableWork {
+            replicas.applyCommitted(now: now, using: &services)
+        }
     }
 
     /// What the shell must do now, in order. Called until it is empty.
@@ -288,7 +292,7 @@ package struct LoopCore: ~Copyable {
 
     /// A worker thread has run the job of a ``LoopEffect/work(_:)``.
     package mutating func jobFinished(_ job: WorkerJob, now: Moment) {
-        if replicas.hasFailed || replicas.isJournalEnded { return }
+        if replicas.runState.hasFailed || replicas.runState.isJournalEnded { return }
         services.executor.present = now
         services.executor.calls.pause()
         replicas.finish(job, now: now, using: &services)
@@ -441,7 +445,7 @@ package struct LoopCore: ~Copyable {
     /// Makes a clean stop: what is accepted is written, and the journal says so at its end. The
     /// shell exits once ``hasStopped`` holds.
     package mutating func stop(now: Moment) {
-        replicas.isStopping = true
+        replicas.runState.requestStop()
         endTurn(now: now)
     }
 
@@ -455,6 +459,6 @@ package struct LoopCore: ~Copyable {
 
     /// Whether everything that ``stop(now:)`` asked for is done.
     package var hasStopped: Bool {
-        replicas.isJournalEnded && replicas.requestsUnderWay.isEmpty
+        replicas.runState.isJournalEnded && replicas.diskQueue.inFlightCount == 0
     }
 }

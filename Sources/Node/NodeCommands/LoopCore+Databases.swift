@@ -196,7 +196,7 @@ extension LoopCore {
     }
 
     private mutating func `continue`(_ part: DeferredPart, now: Moment) {
-        let waited = now.boot.milliseconds(since: max(part.since, replicas.lastLentAt))
+        let waited = now.boot.milliseconds(since: max(part.since, replicas.scheduler.lastJobAt))
         let isOverdue = waited >= services.settings.parkMilliseconds
         switch part.kind {
         case .query(let number, let query): answerPart(of: number, query, now: now)

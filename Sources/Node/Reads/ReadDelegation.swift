@@ -100,7 +100,7 @@ struct ReadDelegation: ~Copyable {
             isBusy(with: index, now: now.boot, services),
             Self.mayDelegate(index, subscribers, services),
             let group = services.cluster.directory.shard(of: slot),
-            let follower = follower(of: group, turn: replicas.turn, services),
+            let follower = follower(of: group, turn: replicas.views.turn, services),
             followers[follower].isOpen || now.boot >= followers[follower].nextProbeAt,
             FollowerReads.slot(ofFirstRead: input, of: index, services)?.slot == slot,
             !Self.skips(index, &services)

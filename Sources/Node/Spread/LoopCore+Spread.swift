@@ -93,9 +93,9 @@ extension LoopCore {
 
     private mutating func advanceBorrower(now: Moment) {
         let shard = replicas.shard(of: SpreadRules.homeSlot)
-        replicas.isPolling = true
+        replicas.views.isPolling = true
         let view = shard.map { replicas.view(of: $0, now: now) }
-        replicas.isPolling = false
+        replicas.views.isPolling = false
         if borrower != nil,
             view?.isLeader != true || borrower?.term != view?.term || borrower?.isExhausted == true
         {

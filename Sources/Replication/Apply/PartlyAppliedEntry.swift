@@ -104,7 +104,7 @@ struct PartlyAppliedEntry: Sendable {
 
 extension Replicas {
     package func isPartlyApplied(_ index: ShardIndex) -> Bool {
-        partlyApplied.contains { $0.shard == index }
+        scheduler.isPartlyApplied(index)
     }
 
     /// Gives up the rest of an entry, since the state that it was being applied to is replaced or dropped.
@@ -112,8 +112,8 @@ extension Replicas {
     mutating func dropPartlyApplied(
         of index: ShardIndex, using services: inout LoopServices
     ) {
-        guard let position = partlyApplied.firstIndex(where: { $0.shard == index }) else { return }
-        let part = partlyApplied.remove(at: position)
+        guard isPartlyApplied(index) else { return }
+        let part = scheduler.takePartial(of: index)
         guard var batch = part.batch else { return }
         batch.operations.removeFirst(part.operation)
         giveUp(on: batch, of: index, using: &services)

@@ -33,7 +33,7 @@ extension Replicas {
 
     private mutating func proposeEvictions(now: Moment, using services: inout LoopServices) {
         (memory.hasNews, memory.hasFreed) = (false, false)
-        guard !isStopping, !writeGate.isPaused, memory.node.hasPresentRules else { return }
+        guard !runState.isStopping, !writeGate.isPaused, memory.node.hasPresentRules else { return }
         let led = shards.indices.filter { Evictor.mayEvict(in: shards[$0], now: now) }
         for index in led {
             let evictions = evictor.chooseVictims(

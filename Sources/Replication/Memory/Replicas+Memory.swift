@@ -139,7 +139,7 @@ extension Replicas {
         let isStarting =
             machine.isLoading
             || applied < shards[index].recoveredIndex
-                && now.boot.milliseconds(since: startedAt) < startMilliseconds
+                && timers.uptimeMilliseconds(now: now.boot) < startMilliseconds
         // What the folder holds may be more than the limit.
         if let before = local.memory.startingByteCount, machine.memoryByteCount > before {
             memory.allowance = Allowance(limit: memory.limit)
@@ -354,7 +354,7 @@ extension Replicas {
 
     /// What the shard's admitted writes bring that are not applied yet.
     private func pendingByteCount(of index: ShardIndex) -> Int {
-        let applying = partlyApplied.first { $0.shard == index }?.batch?.byteCount ?? 0
+        let applying = scheduler.partialBatchByteCount(of: index) ?? 0
         return applying + shards[index].inFlightByteCount
             + shards[index].ownedMachine.requestInParts.byteCount
     }

@@ -162,7 +162,6 @@ extension Replicas {
         guard let index = shardIndexes[notice.group], shards[index].kind == .shard else { return }
         // A new replica may not know its leader as a member yet, and must still answer it.
         if case .reserve(let entry) = notice.content {
-            mayAdmitScripts = true
             return scriptAdmission.reserve(
                 entry, of: shards[index], for: node, now: now.boot, using: &services)
         }

@@ -46,8 +46,14 @@ package struct ScriptAdmission {
     private var rounds = SortedMap<GroupID, Round>()
     private var reservations = SortedMap<GroupID, Reservation>()
     private var lock = ScriptMemoryLock()
+    /// Whether a script may be waiting for a grant, or a round or reservation may be open.
+    package private(set) var mayHaveWork = false
 
-    var isIdle: Bool { rounds.isEmpty && reservations.isEmpty }
+    mutating func noteWaitingScript() { mayHaveWork = true }
+
+    mutating func endPass(isAnyWaiting: Bool) {
+        mayHaveWork = isAnyWaiting || !rounds.isEmpty || !reservations.isEmpty
+    }
 
     package mutating func receive(
         _ message: LockMessage, from loop: Int, using services: inout LoopServices
@@ -111,6 +117,7 @@ package struct ScriptAdmission {
         _ index: LogIndex, of shard: borrowing Shard, for leader: NodeID, now: Instant,
         using services: inout LoopServices
     ) {
+        mayHaveWork = true
         guard shard.appliedIndex < index else { return }
         if var present = reservations[shard.group] {
             if present.index == index {

@@ -34,7 +34,7 @@ extension Replicas {
     private func isIdle(_ index: ShardIndex, now: Moment, _ services: borrowing LoopServices)
         -> Bool
     {
-        guard let least = services.settings.idleMilliseconds, !isStopping,
+        guard let least = services.settings.idleMilliseconds, !runState.isStopping,
             services.cluster.directory.level >= ApplyLevel.idleShards, shards[index].isReady,
             shards[index].loan == nil, shards[index].appliedIndex == shards[index].raft.lastIndex
         else { return false }

@@ -160,7 +160,7 @@ extension Replicas {
         }
         if offset + bytes.count == total {
             copies.pins.release(group, index)
-            journal.hold(copies.pins.files, into: &diskRequests)
+            diskQueue.enqueue { journal.hold(copies.pins.files, into: &$0) }
         }
         let reply = services.connections.beginReply(ticket)
         services.connections.writer.array(3)
@@ -195,7 +195,7 @@ extension Replicas {
             return needsSpace && shards[shard].storedSnapshot?.metadata.index != pin.index
         }
         copies.pins = pins
-        journal.hold(pins.files, into: &diskRequests)
+        diskQueue.enqueue { journal.hold(pins.files, into: &$0) }
     }
 
     /// Forgets copies and closes their files: one that a later snapshot has replaced takes room on the disk until then.

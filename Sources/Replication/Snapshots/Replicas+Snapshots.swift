@@ -12,7 +12,8 @@ extension Replicas {
     /// Begins a snapshot of a shard whose log has grown too long, or keeps old segments in use, or
     /// that a follower waits for, or whose last one is damaged. There is one at a time.
     mutating func snapshotLongLogs(now: Moment, using services: inout LoopServices) {
-        guard snapshots.writers.isEmpty, !isStopping, now.boot >= diskWatch.snapshotRetryAt
+        guard snapshots.writers.isEmpty, !runState.isStopping,
+            diskWatch.allowsSnapshot(now: now.boot)
         else { return }
         let pinning = journal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
@@ -58,13 +59,14 @@ extension Replicas {
         var stored = shards[index].storedSnapshot
         if stored?.metadata.index != seen { stored = nil }
         if stored == nil, !snapshots.writers.willFinish(group, seen) {
-            guard prepareToPin(index, now: now, using: services), maySnapshot(index), !isStopping,
+            guard prepareToPin(index, now: now, using: services), maySnapshot(index),
+                !runState.isStopping,
                 !isReceivingLongRequest(index, now: now.boot)
             else { return false }
             beginSnapshot(of: index, using: &services)
         }
         copies.pins.add(group, seen, stored: stored, owner: owner, now: now.boot)
-        journal.hold(copies.pins.files, into: &diskRequests)
+        diskQueue.enqueue { journal.hold(copies.pins.files, into: &$0) }
         return true
     }
 
@@ -105,7 +107,7 @@ extension Replicas {
 
             && applied > shards[index].storedSnapshot?.metadata.index ?? .zero
             && snapshots.receiver.progress(of: group) == nil
-            && !isBeingRemoved(group, applied)
+            && !diskQueue.isRemoving(snapshot: applied, of: group)
             && !(shards[index].isLeader && isSplitting(index) && !splitMayNeedSnapshot(index))
     }
 
@@ -134,7 +136,7 @@ extension Replicas {
     var canContinueSnapshot: Bool { !snapshots.writers.isEmpty && groupToScan != nil }
 
     private var groupToScan: GroupID? {
-        guard !isStopping else { return nil }
+        guard !runState.isStopping else { return nil }
         return snapshots.writers.next { shardIndexes[$0].flatMap { scannableMachine(of: $0) } }
     }
 
@@ -161,7 +163,7 @@ extension Replicas {
         guard let done else { return }
         copies.pins.noteStored(done, of: group)
         snapshots.reserve.forgetSize()
-        diskWatch.isSnapshotRefused = false
+        diskWatch.noteSnapshotStored()
         services.statistics.snapshotsTaken += 1
         shards[index].local.savedChangeCount = shards[index].local.changeCountAtSnapshot
         shards[index].isSnapshotRecordOpen = true
@@ -187,7 +189,7 @@ extension Replicas {
     /// Keeps as much room as the next snapshot of every replica may take. Each replaces its predecessor before the next one begins.
     mutating func keepSnapshotReserve(now: Moment, using services: inout LoopServices) {
         let isWriting = !snapshots.writers.isEmpty || !snapshots.receiver.groups.isEmpty
-        guard journal.isOpen, !isStopping,
+        guard journal.isOpen, !runState.isStopping,
             snapshots.reserve.isDue(isWriting: isWriting, now: now.boot)
         else { return }
         var (largest, growth, written) = (0, 0, snapshots.writers.writtenByteCount)
@@ -240,19 +242,11 @@ extension Replicas {
         services.outbox.add(.snapshot(request))
     }
 
-    /// Whether the journal has asked for the removal of a snapshot's file, which is not done.
-    func isBeingRemoved(_ group: GroupID, _ index: LogIndex) -> Bool {
-        requestsUnderWay.contains { request in
-            request == .remove(.snapshot(group, index))
-                || request == .remove(.partialSnapshot(group, index))
-        }
-    }
-
     /// The oldest open request for a snapshot file is complete.
     package mutating func snapshotCompleted(
         _ outcome: SnapshotOutcome, now: Moment, using services: inout LoopServices
     ) {
-        if hasFailed { return }
+        if runState.hasFailed { return }
         defer { handleSnapshotEffects(using: &services) }
         let purpose = snapshots.finishRequest()
         var bytes: [UInt8]?
@@ -260,15 +254,11 @@ extension Replicas {
         case .failed(let code, let operation):
             return failDisk(code: code, operation: operation, using: &services)
         case .full(let code, let operation):
-            if !diskWatch.isSnapshotRefused {
-                diskWatch.isSnapshotRefused = true
-                let refusal = DiskError(code: code, operation: operation)
-                services.outbox.log(.warning, "no disk space for a snapshot: \(refusal)")
-            }
-            journal.giveBackSpares(into: &diskRequests)
+            diskWatch.noteSnapshotRefused(
+                DiskError(code: code, operation: operation), using: &services)
+            diskQueue.enqueue { journal.giveBackSpares(into: &$0) }
             if let file = purpose.writtenFile {
-                diskWatch.snapshotRetryAt = now.boot.advanced(
-                    milliseconds: snapshotRetryMilliseconds)
+                diskWatch.postponeSnapshots(now: now.boot)
                 saves.noteFullDisk()
                 dropCopies(using: &services)
                 dropPins(needsSpace: true, now: now)
@@ -277,7 +267,7 @@ extension Replicas {
             return
         case .reserved(let byteCount):
             if snapshots.reserve.changed(to: byteCount, now: now.boot) {
-                journal.giveBackSpares(into: &diskRequests)
+                diskQueue.enqueue { journal.giveBackSpares(into: &$0) }
                 dropPins(needsSpace: true, now: now)
             }
         case .bytes(let read): bytes = read
@@ -289,7 +279,7 @@ extension Replicas {
         case .payloads: payloadsRead(bytes, now: now, using: &services)
         case .loadedChunk(let number, let byteCount):
             snapshots.loader.chunkRead(bytes, expecting: byteCount, of: number)
-            mayHaveBackgroundWork = true
+            background.checkAllShards()
         case .ownBlock(let group, let index):
             snapshots.writers.update(group) { $0.blockWritten(group, index) }
         case .ownFile(let group, let index): snapshotTaken(group, index, now: now, using: &services)
@@ -312,8 +302,6 @@ extension Replicas {
     }
 }
 
-/// How long until another snapshot is begun, or taken in, when the disk had no room for one.
-private let snapshotRetryMilliseconds = 1000
 /// The size of a snapshot without its keys and values; for the directory, of the whole snapshot.
 private let framingByteCount = 16 << 10
 

@@ -153,8 +153,8 @@ extension Replicas {
         }
         if snapshots.receiver.isSyncing(group) || isNeededByChild(shard, using: services) { return }
         if offset == 0, !snapshots.receiver.isReceiving(snapshot, of: group) {
-            guard !isBeingRemoved(group, snapshot.metadata.index),
-                now.boot >= diskWatch.snapshotRetryAt
+            guard !diskQueue.isRemoving(snapshot: snapshot.metadata.index, of: group),
+                diskWatch.allowsSnapshot(now: now.boot)
             else { return }
             let decoding = decoding(of: snapshot, for: shard, using: services)
             snapshots.receiver.begin(

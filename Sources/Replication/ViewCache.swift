@@ -1,19 +1,29 @@
 import Primitives
 
-/// Compares a cached ``RaftView`` with a fresh one whenever it is looked up. Only the simulator turns it on.
+/// Decides when a shard's cached ``RaftView`` is valid.
 ///
-/// The lookup has no branch for it: an audited view is stored under a tag that never equals the turn, so each lookup misses the cache.
-/// A cached view may be stricter than a fresh one until the next turn, but must not allow more.
-struct ViewAudit {
-    private let tagBit: UInt64
+/// Invariant: a cached view may be stricter than a fresh one until the next event-loop iteration, but never allows more.
+///
+/// The simulator audits that at every lookup. The lookup needs no branch for it: an audited view is stored under a tag that never
+/// equals ``turn``, so each lookup misses the cache.
+package struct ViewCache {
+    /// The number of the current iteration, from 1. A view is valid if its ``Shard/viewTurn`` equals it.
+    package private(set) var turn: UInt64 = 1
+    /// Set while periodic work asks for views, which must not keep shards awake.
+    package var isPolling = false
     /// The first stale view that was used.
     private(set) var finding: String?
+    private let auditBit: UInt64
 
-    init(isOn: Bool) { tagBit = isOn ? 1 << 63 : 0 }
+    init(audits: Bool) { auditBit = audits ? 1 << 63 : 0 }
 
-    /// The ``Shard/viewTurn`` of a view that is made in `turn`.
-    @inline(__always)
-    func tag(of turn: UInt64) -> UInt64 { turn | tagBit }
+    mutating func beginTurn() { turn += 1 }
+
+    /// Whether a lookup has missed a view with this tag only to be audited.
+    func isAudit(_ viewTurn: UInt64) -> Bool { viewTurn == turn | auditBit }
+
+    /// The ``Shard/viewTurn`` of a fresh view. A polled view is not cached, or the next request would not count as a use.
+    var tag: UInt64 { isPolling ? 0 : turn | auditBit }
 
     @inline(never)
     mutating func compare(_ cached: RaftView, with fresh: RaftView, of group: GroupID, now: Instant)

@@ -1,0 +1,78 @@
+import DequeModule
+import Journal
+import Primitives
+import Sessions
+import ShardState
+import Telemetry
+
+/// Tracks the WAL's disk requests until they complete, and the Raft groups that wait for a batch to become durable.
+///
+/// Invariants: requests are submitted and completed in the order of their creation. Groups wait in the order of their batches.
+package struct DiskQueue {
+    /// A Raft group that has records in a batch of the WAL.
+    struct Waiter {
+        let batch: UInt64
+        let shard: ShardIndex
+        /// The group's ``RaftGroup/persistSequence`` when the batch was closed.
+        let sequence: UInt64
+    }
+
+    private var unsubmitted: [DiskRequest] = []
+    private var inFlight = Deque<(request: DiskRequest, submittedAt: Instant)>()
+    private var waiters = Deque<Waiter>()
+    private(set) var syncLatency = LatencyHistogram()
+
+    package var inFlightCount: Int { inFlight.count }
+    var oldest: DiskRequest? { inFlight.first?.request }
+
+    /// Lets `body` append requests, which the next ``submit(using:)`` sends to the disk.
+    @inline(__always)
+    mutating func enqueue<Result>(_ body: (inout [DiskRequest]) -> Result) -> Result {
+        body(&unsubmitted)
+    }
+
+    mutating func submit(using services: inout LoopServices) {
+        guard !unsubmitted.isEmpty else { return }
+        unsubmitted.reverse()
+        while let request = unsubmitted.popLast() {
+            inFlight.append((request, services.executor.present.boot))
+            services.outbox.add(.disk(request))
+        }
+    }
+
+    /// Records the duration of the oldest request and returns it in nanoseconds, if the request is a sync.
+    mutating func measureSync(now: Instant) -> UInt64? {
+        guard let (request, submittedAt) = inFlight.first else { return nil }
+        switch request {
+        case .write(_, _, _, sync: true), .sync:
+            let duration = now.nanoseconds(since: submittedAt)
+            syncLatency.add(nanoseconds: duration)
+            return duration
+        case .write, .createSegment, .recycleSegment, .trim, .writeHead, .remove: return nil
+        }
+    }
+
+    @discardableResult
+    mutating func completeOldest() -> DiskRequest { inFlight.removeFirst().request }
+
+    /// Whether a request to remove the snapshot's file is in flight.
+    func isRemoving(snapshot index: LogIndex, of group: GroupID) -> Bool {
+        inFlight.contains {
+            $0.request == .remove(.snapshot(group, index))
+                || $0.request == .remove(.partialSnapshot(group, index))
+        }
+    }
+
+    mutating func add(_ waiter: Waiter) {
+        assert(waiters.last?.batch ?? 0 <= waiter.batch, "batch \(waiter.batch) is out of order")
+        waiters.append(waiter)
+    }
+
+    /// Removes the next group whose records are durable.
+    mutating func popWaiter(durableBatch: UInt64) -> Waiter? {
+        guard let first = waiters.first, first.batch <= durableBatch else { return nil }
+        return waiters.removeFirst()
+    }
+
+    mutating func removeWaiters(of shard: ShardIndex) { waiters.removeAll { $0.shard == shard } }
+}
