@@ -155,11 +155,8 @@ extension Replicas {
                     using: &services)
             }
         }
-        // The cluster has the level already, and the shard is about to get it.
         if view.level < ApplyLevel.newest,
-            view.level < services.executor.level(of: row, request)
-                || view.level < ApplyLevel.failover
-                    && services.connections[requester.session].pinnedAttempt != 0
+            awaitsLevel(request, row, at: view.level, of: requester.session, services)
         {
             return nil
         }
@@ -177,15 +174,8 @@ extension Replicas {
         {
             return .wait(.backlog(group))
         }
-        var estimate = services.executor.estimateGrowth(
-            row, request, on: shards[shard].ownedMachine, at: location,
-            appliedStamp: shards[shard].appliedStamp, present: view.present)
-        let addsEvents =
-            shards[shard].ownedMachine.captureUse != .none
-            && services.executor.addCapturedEvents(
-                of: row, request, on: shards[shard].ownedMachine, in: location.database,
-                now: shards[shard].appliedStamp, pendingByteCount: shards[shard].inFlightByteCount,
-                to: &estimate)
+        let (estimate, addsEvents) = estimateGrowth(
+            request, row, at: location, on: shard, present: view.present, services)
         let growth = estimate.byteCount
         guard
             view.lacksRoom
@@ -216,92 +206,173 @@ extension Replicas {
         {
             return waitForMemory(requester, now: now, using: &services)
         }
-        let byteCount = request.bytes.count + growth
         var memoryTerm: ScriptTerms.Memory = terms.isMemoryFull ? .full : .available
-        if byteCount >= view.certainRoom - memory.awaitedGrowth {
-            let isExempt =
-                growth == 0
-                && services.executor.helpsDrainStream(
-                    row, request, on: shards[shard].ownedMachine, in: location.database,
-                    now: shards[shard].appliedStamp)
-            let error =
-                isExempt
-                ? nil
-                : services.executor.memoryError(row, request) ?? (addsEvents ? .outOfMemory : nil)
-            var room =
-                error == nil && !services.executor.table.rows[row].mayRunScript
-                ? Room.there
-                : room(
-                    for: byteCount, growth: growth, in: location.database, of: shard, now: now,
-                    using: services)
-            if room == .lacking || room == .overQuota, memoryTerm == .available,
-                let reserve = roomInReserve(
-                    for: request, row, byteCount: byteCount, growth: growth, in: location.database,
-                    of: shard, session: requester.session, now: now, using: &services)
+        if request.bytes.count + growth >= view.certainRoom - memory.awaitedGrowth {
+            switch checkMemory(
+                for: request, row, in: location.database, of: shard, growth: growth,
+                addsEvents: addsEvents, term: memoryTerm, isDiskFull: view.lacksRoom,
+                hadDryRun: mayDryRun, requester, now: now, using: &services)
             {
-                (room, memoryTerm) = reserve
-            }
-            if room == .coming, !view.lacksRoom {
-                return waitForMemory(requester, now: now, using: &services)
-            }
-            if room != .there { memoryTerm = .full }
-            if room == .lacking || room == .overQuota, let error {
-                // It may be done already. Then its replies are kept, and can be looked up soon.
-                if !mayDryRun, services.executor.beginsWithOnce(row, request) { return nil }
-                guard room == .lacking else {
-                    return refuseForQuota(request, row, requester, using: &services)
-                }
-                services.statistics.memoryRefusals += 1
-                return services.refuse(requester, memoryRefusal(error))
+            case .admitted(let term): memoryTerm = term
+            case .stopped(let disposition): return disposition
             }
         }
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
         if estimate.countsSubscribers, !prepareToPublish(to: shard, now: now, using: &services) {
             return .wait(.backlog(group))
         }
+        let operation = beginWrite(request, row, at: location, for: requester, now: now, &services)
+        if isLong {
+            begin(
+                long: request, operation, on: shard, for: requester.session, growth: growth,
+                term: memoryTerm, &services)
+        } else {
+            append(
+                admitted: request, row, operation, at: location, kind: terms.kind, to: shard,
+                for: requester.session, estimate: estimate, addsEvents: addsEvents,
+                term: memoryTerm, now: now, &services)
+        }
+        return .accepted
+    }
+
+    /// Whether the write needs a feature version that the cluster has, and the shard is about to get.
+    @inline(__always)
+    private func awaitsLevel(
+        _ request: borrowing Request, _ row: Int, at level: UInt16, of session: SessionIndex,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        level < services.executor.level(of: row, request)
+            || level < ApplyLevel.failover && services.connections[session].pinnedAttempt != 0
+    }
+
+    /// Returns the estimate, and whether the write appends events to a capture stream.
+    @inline(__always)
+    private func estimateGrowth(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        present: Int64, _ services: borrowing LoopServices
+    ) -> (GrowthEstimate, addsEvents: Bool) {
+        var estimate = services.executor.estimateGrowth(
+            row, request, on: shards[shard].ownedMachine, at: location,
+            appliedStamp: shards[shard].appliedStamp, present: present)
+        let addsEvents =
+            shards[shard].ownedMachine.captureUse != .none
+            && services.executor.addCapturedEvents(
+                of: row, request, on: shards[shard].ownedMachine, in: location.database,
+                now: shards[shard].appliedStamp, pendingByteCount: shards[shard].inFlightByteCount,
+                to: &estimate)
+        return (estimate, addsEvents)
+    }
+
+    private enum MemoryVerdict {
+        case admitted(ScriptTerms.Memory)
+        /// The write waits or is refused; `nil` while that can't be decided.
+        case stopped(Disposition?)
+    }
+
+    /// Checks a write that exceeds ``RaftView/certainRoom`` against the memory limits and reserves.
+    @inline(never)
+    private mutating func checkMemory(
+        for request: borrowing Request, _ row: Int, in database: DatabaseID, of shard: ShardIndex,
+        growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, isDiskFull: Bool, hadDryRun: Bool,
+        _ requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> MemoryVerdict {
+        let byteCount = request.bytes.count + growth
+        var term = term
+        let isExempt =
+            growth == 0
+            && services.executor.helpsDrainStream(
+                row, request, on: shards[shard].ownedMachine, in: database,
+                now: shards[shard].appliedStamp)
+        let error =
+            isExempt
+            ? nil : services.executor.memoryError(row, request) ?? (addsEvents ? .outOfMemory : nil)
+        var room =
+            error == nil && !services.executor.table.rows[row].mayRunScript
+            ? Room.there
+            : room(
+                for: byteCount, growth: growth, in: database, of: shard, now: now, using: services)
+        if room == .lacking || room == .overQuota, term == .available,
+            let reserve = roomInReserve(
+                for: request, row, byteCount: byteCount, growth: growth, in: database, of: shard,
+                session: requester.session, now: now, using: &services)
+        {
+            (room, term) = reserve
+        }
+        if room == .coming, !isDiskFull {
+            return .stopped(waitForMemory(requester, now: now, using: &services))
+        }
+        guard room == .lacking || room == .overQuota, let error else {
+            return .admitted(room == .there ? term : .full)
+        }
+        // It may be done already. Then its replies are kept, and can be looked up soon.
+        if !hadDryRun, services.executor.beginsWithOnce(row, request) { return .stopped(nil) }
+        guard room == .lacking else {
+            return .stopped(refuseForQuota(request, row, requester, using: &services))
+        }
+        services.statistics.memoryRefusals += 1
+        return .stopped(services.refuse(requester, memoryRefusal(error)))
+    }
+
+    /// Notes an admitted write in its session, and reserves the position of its reply.
+    @inline(__always)
+    private mutating func beginWrite(
+        _ request: borrowing Request, _ row: Int, at location: KeyLocation,
+        for requester: Requester, now: Moment, _ services: inout LoopServices
+    ) -> PendingOperation {
         if services.executor.table.rows[row].alwaysBlocks {
             services.connections[requester.session].requeueCredit.notePop()
-        } else if memory.own.hasBacklog,
-            services.executor.takesScheduledJobs(row, request)
-        {
+        } else if memory.own.hasBacklog, services.executor.takesScheduledJobs(row, request) {
             services.connections[requester.session].requeueCredit.noteScheduledJobs(now: now.boot)
         }
         if !services.executor.table.isTransaction(row) {
             prefetchKey(of: request, at: location, services)
         }
-        let operation = PendingOperation(
+        return PendingOperation(
             ticket: services.connections.reserveReply(for: requester), location: location,
             row: Int16(row))
-        if isLong {
-            logUnloggedReplies(of: requester.session, to: shard, using: &services)
-            let array = services.array(of: request)
-            begin(
-                LongRequest(
-                    bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
-                    operation: operation,
-                    tag: services.connections[requester.session].tag(of: operation.ticket.sequence),
-                    growth: growth, memory: memoryTerm), on: shard,
-                fault: services.settings.fault)
-            return .accepted
-        }
+    }
+
+    /// Starts to log an admitted write in parts.
+    @inline(never)
+    private mutating func begin(
+        long request: borrowing Request, _ operation: PendingOperation, on shard: ShardIndex,
+        for session: SessionIndex, growth: Int, term: ScriptTerms.Memory,
+        _ services: inout LoopServices
+    ) {
+        logUnloggedReplies(of: session, to: shard, using: &services)
+        let array = services.array(of: request)
+        begin(
+            LongRequest(
+                bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
+                operation: operation,
+                tag: services.connections[session].tag(of: operation.ticket.sequence),
+                growth: growth, memory: term), on: shard, fault: services.settings.fault)
+    }
+
+    /// Adds an admitted write to the open batch, behind its budget and script terms, and counts its memory.
+    @inline(__always)
+    private mutating func append(
+        admitted request: borrowing Request, _ row: Int, _ operation: PendingOperation,
+        at location: KeyLocation, kind: EntryCommandKind, to shard: ShardIndex,
+        for session: SessionIndex, estimate: GrowthEstimate, addsEvents: Bool,
+        term: ScriptTerms.Memory, now: Moment, _ services: inout LoopServices
+    ) {
         if services.executor.table.rows[row].mayGrow && services.executor.table.rows[row].isBudgeted
-            || addsEvents && estimate.scriptByteCount > 0, memoryTerm != .full
+            || addsEvents && estimate.scriptByteCount > 0, term != .full
         {
             reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
         }
         if services.executor.table.rows[row].mayRunScript {
-            appendScriptTerms(memory: memoryTerm, to: shard, using: &services)
+            appendScriptTerms(memory: term, to: shard, using: &services)
         }
-        append(
-            request.bytes, at: location, kind: terms.kind, to: shard, operation, using: &services)
-        if terms.kind == .chainHead {
-            shards[shard].open.chainSession = Int32(requester.session.rawValue)
-        } else if terms.kind == .keyLoan, KeyLoanRequest.carriesValues(request.bytes) {
+        append(request.bytes, at: location, kind: kind, to: shard, operation, using: &services)
+        if kind == .chainHead {
+            shards[shard].open.chainSession = Int32(session.rawValue)
+        } else if kind == .keyLoan, KeyLoanRequest.carriesValues(request.bytes) {
             shards[shard].open.loanByteCount += request.bytes.count
         }
-        shards[shard].open.growth += growth
-        memory.awaitedGrowth += byteCount
-        return .accepted
+        shards[shard].open.growth += estimate.byteCount
+        memory.awaitedGrowth += request.bytes.count + estimate.byteCount
     }
 
     /// Adds a write to the shard's open batch.

@@ -483,51 +483,66 @@ struct EntryApplier {
                 applying.takeOperation(of: operations)?.ticket, tag: tag, keys: [],
                 dropsChain: true, &host)
         case .request, .chainHead, .chained, .keyLoan, .joined, .flushDatabase, .poison:
-            if kind == .chainHead { machine.isChainBroken = false }
-            let pending = applying.takeOperation(of: operations)
             writeCount += 1
-            var isKnown = true
-            func run(_ request: Span<UInt8>) {
-                var frame = RequestFrame()
-                guard
-                    case .complete? = try? RequestParser(limits: .unlimited).parse(
-                        request, into: &frame)
-                else {
-                    isKnown = !serves(location.slot, for: pending, &services)
-                    return
-                }
-                isKnown = execute(
-                    Request(bytes: request, frame: frame), at: location, &applying.context,
-                    for: pending, tag: tag, isFollowed: isFollowed, &host, &services)
-            }
-            if kind == .flushDatabase {
-                let hadStreams = machine.flush(location.database, applying.context)
-                blocked.serve(
-                    for: machine.takeChanges(in: location.database), &applying.context, &host,
-                    &services)
-                if let pending {
-                    host.add(
-                        hadStreams
-                            ? .streamsFlushed(
-                                gather: pending.gather, in: machine.slots.ranges.map(\.slots))
-                            : .shardDone(gather: pending.gather))
-                }
-            } else if kind == .joined {
-                machine.runRequestInParts(on: location.database) { whole in
-                    services.executor.workInTurn += whole.count
-                    services.longInput = whole
-                    run(whole.span)
-                    services.longInput = []
-                }
-            } else {
-                run(bytes)
-            }
-            guard isKnown else {
-                applying.stopBeforeUnknown(hadOperation: pending != nil)
-                return false
-            }
-            services.executor.workInTurn += applying.context.report.work
+            return runWrite(
+                kind, bytes, at: location, tag: tag, in: &applying, operations,
+                isFollowed: isFollowed, &host, &services)
         }
+        return true
+    }
+
+    /// Runs a client's write that the fast path doesn't take.
+    ///
+    /// - Returns: Whether this release knows the command; else nothing was done.
+    @inline(__always)
+    private func runWrite(
+        _ kind: EntryCommandKind, _ bytes: Span<UInt8>, at location: KeyLocation, tag: RequestTag,
+        in applying: inout PartlyAppliedEntry, _ operations: Span<PendingOperation>,
+        isFollowed: Bool, _ host: inout some Host, _ services: inout some Services
+    ) -> Bool {
+        if kind == .chainHead { machine.isChainBroken = false }
+        let pending = applying.takeOperation(of: operations)
+        var isKnown = true
+        func run(_ request: Span<UInt8>) {
+            var frame = RequestFrame()
+            guard
+                case .complete? = try? RequestParser(limits: .unlimited).parse(
+                    request, into: &frame)
+            else {
+                isKnown = !serves(location.slot, for: pending, &services)
+                return
+            }
+            isKnown = execute(
+                Request(bytes: request, frame: frame), at: location, &applying.context,
+                for: pending, tag: tag, isFollowed: isFollowed, &host, &services)
+        }
+        if kind == .flushDatabase {
+            let hadStreams = machine.flush(location.database, applying.context)
+            blocked.serve(
+                for: machine.takeChanges(in: location.database), &applying.context, &host,
+                &services)
+            if let pending {
+                host.add(
+                    hadStreams
+                        ? .streamsFlushed(
+                            gather: pending.gather, in: machine.slots.ranges.map(\.slots))
+                        : .shardDone(gather: pending.gather))
+            }
+        } else if kind == .joined {
+            machine.runRequestInParts(on: location.database) { whole in
+                services.executor.workInTurn += whole.count
+                services.longInput = whole
+                run(whole.span)
+                services.longInput = []
+            }
+        } else {
+            run(bytes)
+        }
+        guard isKnown else {
+            applying.stopBeforeUnknown(hadOperation: pending != nil)
+            return false
+        }
+        services.executor.workInTurn += applying.context.report.work
         return true
     }
 
