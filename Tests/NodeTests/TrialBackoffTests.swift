@@ -5,8 +5,8 @@ import Testing
 @testable import ShardState
 
 @Suite("Which scripts get a trial run") struct TrialBackoffTests {
-    private let writer = TrialBackoff.Key([UInt8]("writer".utf8).span)
-    private let poller = TrialBackoff.Key([UInt8]("poller".utf8).span)
+    private let writer = ScriptKey([UInt8]("writer".utf8).span)
+    private let poller = ScriptKey([UInt8]("poller".utf8).span)
 
     /// How many of the calls get a trial, if all trials fail.
     private func trialCount(of callCount: Int, _ backoff: inout TrialBackoff) -> Int {

@@ -25,10 +25,7 @@ struct LoopReporter {
     private var baseline = LoopStatistics()
     private var errorBaseline = 0
     private var rates = ServiceRates()
-    /// How many connections were refused, and when that count last rose.
-    private var refusals: (count: Int, at: Instant?) = (0, nil)
-    /// A refused client may try again only every few seconds.
-    private static var refusalMilliseconds: Int { 10_000 }
+    private var refusals = RecentRefusals()
     /// The commits that the control plane knows of.
     private var reportedLatency = LatencyHistogram()
     /// This thread's recent CPU usage; `nil` where the shell doesn't measure it.
@@ -132,11 +129,7 @@ struct LoopReporter {
         activity.busyKeys = replicas.busyKeySearch.found
         activity.backlog = replicas.reportedBacklog
         activity.loadSources = services.loadProfiler.sources
-        if services.statistics.refusedConnections > refusals.count {
-            refusals = (services.statistics.refusedConnections, now)
-        }
-        activity.refusesClients =
-            refusals.at.map { now.milliseconds(since: $0) < Self.refusalMilliseconds } ?? false
+        activity.refusesClients = refusals.observe(services.statistics.refusedConnections, now: now)
         if let processorPercent, let machine = replicas.ledMachine(of: .whole(0)),
             machine.keyCount(of: .whole(0)) > 0
         {

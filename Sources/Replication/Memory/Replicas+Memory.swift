@@ -375,15 +375,10 @@ extension Replicas {
 
     /// What this loop's part of the data takes, for the home.
     mutating func memoryUse(now: Instant, _ statistics: LoopStatistics) -> MemoryUse {
-        if memory.refusalCount != statistics.memoryRefusals {
-            memory.refusalCount = statistics.memoryRefusals
-            memory.refusedAt = now
-        }
+        let isRefusing = memory.refusals.observe(statistics.memoryRefusals, now: now)
         return MemoryUse(
-            usedByteCount: memory.own.used, limitByteCount: memory.limit,
-            isRefusing: memory.refusedAt.map {
-                now.milliseconds(since: $0) < refusalMilliseconds
-            } ?? false, obtainableByteCount: min(memory.obtainable, memory.limit))
+            usedByteCount: memory.own.used, limitByteCount: memory.limit, isRefusing: isRefusing,
+            obtainableByteCount: min(memory.obtainable, memory.limit))
     }
 
     /// Logs when a tenth of the memory is left or can be evicted, in time to do something, and when there is more again.
@@ -410,7 +405,5 @@ extension LoopSettings {
     var memoryPatienceMilliseconds: Int { unknownMilliseconds * 4 / 5 }
 }
 
-/// How long after a refusal the cluster counts as one that refuses writes: a client may try again every few seconds.
-private let refusalMilliseconds = 10_000
 /// For how long after a start evictions wait for shards that have no leader yet.
 private let startMilliseconds = 10_000

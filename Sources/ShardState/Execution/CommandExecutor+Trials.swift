@@ -24,7 +24,7 @@ extension CommandExecutor {
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
-        let key = TrialBackoff.Key(request[1])
+        let key = ScriptKey(request[1])
         // `MONITOR` and `keymiss` events would report the calls of a failed trial twice.
         guard case .run(let form)? = table.rows[row].script,
             machine.level >= ApplyLevel.scriptTrials, !scriptTrace.isOn,

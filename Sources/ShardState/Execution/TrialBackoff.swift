@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 
 /// Decides which scripts get a trial run, so that those that usually write seldom run twice. Not replicated.
@@ -8,51 +7,35 @@ import Primitives
 ///
 /// Invariant: a script skips at most ``longestSkip`` trials in a row, all within ``retryMilliseconds`` of its last one.
 struct TrialBackoff {
-    /// A script, by the first argument of its request: its text, its SHA-1 or the name of a function.
-    struct Key: Equatable {
-        fileprivate let hash: UInt64
-
-        init(_ script: Span<UInt8>) { hash = Keyspace.hash(of: script) }
-    }
-
     private struct Record {
-        var key: Key?
-        var failedAt = Instant.zero
+        var failedAt: Instant
         /// How many calls the next failure makes skip the trial, and how many still skip it.
-        var nextSkipCount = 0
-        var skipCount = 0
+        var nextSkipCount: Int
+        var skipCount: Int
     }
 
     static let longestSkip = 256
     static let retryMilliseconds = 20
-    private static let recordCount = 512
 
-    /// A direct-mapped cache of the scripts whose last trial failed.
-    private var records = [Record](repeating: Record(), count: TrialBackoff.recordCount)
+    /// The scripts whose last trial failed.
+    private var records = ScriptCache<Record>()
 
     /// Whether this call of the script gets a trial.
-    mutating func admits(_ key: Key, now: Instant) -> Bool {
-        let position = Self.position(of: key)
-        guard records[position].key == key, records[position].skipCount > 0,
-            now.milliseconds(since: records[position].failedAt) < Self.retryMilliseconds
+    mutating func admits(_ key: ScriptKey, now: Instant) -> Bool {
+        guard var record = records[key], record.skipCount > 0,
+            now.milliseconds(since: record.failedAt) < Self.retryMilliseconds
         else { return true }
-        records[position].skipCount -= 1
+        record.skipCount -= 1
+        records.store(record, for: key)
         return false
     }
 
-    mutating func noteSuccess(of key: Key) {
-        let position = Self.position(of: key)
-        if records[position].key == key { records[position] = Record() }
-    }
+    mutating func noteSuccess(of key: ScriptKey) { records.remove(key) }
 
-    mutating func noteFailure(of key: Key, now: Instant) {
-        let position = Self.position(of: key)
-        let skipCount = records[position].key == key ? records[position].nextSkipCount : 0
+    mutating func noteFailure(of key: ScriptKey, now: Instant) {
+        let skipCount = records[key]?.nextSkipCount ?? 0
         assert(skipCount <= Self.longestSkip, "\(skipCount) calls without a trial")
-        records[position] = Record(
-            key: key, failedAt: now, nextSkipCount: min(max(1, 2 * skipCount), Self.longestSkip),
-            skipCount: skipCount)
+        let next = min(max(1, 2 * skipCount), Self.longestSkip)
+        records.store(Record(failedAt: now, nextSkipCount: next, skipCount: skipCount), for: key)
     }
-
-    private static func position(of key: Key) -> Int { Int(key.hash % UInt64(recordCount)) }
 }

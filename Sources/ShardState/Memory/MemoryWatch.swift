@@ -92,9 +92,7 @@ package struct MemoryWatch: Sendable {
     package var lagCheckedAt = Instant.zero
     /// Whether the log says that it is nearly full.
     package var isScarce = false
-    /// How many writes were refused by the last report, and when the last one was first reported.
-    package var refusalCount = 0
-    package var refusedAt: Instant?
+    package var refusals = RecentRefusals()
 
     package init() {}
 
