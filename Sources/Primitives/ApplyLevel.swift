@@ -153,6 +153,8 @@ package enum ApplyLevel {
     package static let idleFromZero: UInt16 = 16
     /// A lock's leases stand still while it travels between shards.
     package static let pausedLeases: UInt16 = 16
+    /// Followers take read batches in the format of those for spread keys.
+    package static let followerBatches: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's level.
     package static let newestCommand: UInt16 = 15
     /// The highest that this build knows.

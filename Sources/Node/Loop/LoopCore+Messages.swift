@@ -49,21 +49,20 @@ extension LoopCore {
     private mutating func receiveRequests(
         _ frame: PeerFrame, from node: NodeID, isRelayed: Bool, now: Moment
     ) throws(DecodingFailure) {
-        var elsewhere = SortedMap<Int, [UInt8]>()
+        var reader = try ForwardReader(frame.body)
+        var relay = LoopRelay(for: reader, isRelayed: isRelayed)
         services.executor.calls.pause()
         defer {
             replicas.endCancelledWaits(now: now, using: &services)
             services.executor.calls.pause()
-            for (loop, body) in elsewhere {
-                services.outbox.post(
-                    .frame(from: node, PeerFrame(type: .forward, body: body)), to: loop)
-            }
+            relay.send(from: node, &services)
         }
-        var reader = try ForwardReader(frame.body)
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
         let incarnation = reader.incarnation
-        var header: [UInt8] { ForwardFrame.begin(loop: origin.loop, incarnation: incarnation) }
-        incoming.hear(from: origin, incarnation: reader.incarnation, using: &services)
+        func address(of key: ChannelKey) -> ChannelAddress {
+            ChannelAddress(key: key, origin: origin, incarnation: incarnation, attempt: 0)
+        }
+        incoming.hear(from: origin, incarnation: incarnation, using: &services)
         while true {
             if services.settings.takesShortWay,
                 let first = ForwardFrame.OrdinaryRequest(at: reader.offset, of: frame.body.span)
@@ -73,48 +72,26 @@ extension LoopCore {
                         first, at: reader.offset, of: frame.body.span, from: origin, now: now))
             }
             guard let item = try reader.next() else { break }
+            if relay.diverts(item, of: frame.body, services) { continue }
             switch item {
             case .request(
                 let key, let number, let target, let version, let occasion, let touchesKeys,
                 let tracking, let range):
-                let bytes = frame.body.span.extracting(range)
-                let loop = services.cluster.loop(of: key.group)
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(
-                        request: bytes, at: target, version: version, of: key, number,
-                        occasion, touchesKeys: touchesKeys, tracking: tracking,
-                        to: &elsewhere[loop, default: header])
-                    continue
-                }
                 let request = ForwardedRequest(
                     number: number.number, target: target, version: version,
                     occasion: occasion, touchesKeys: touchesKeys, tracking: tracking)
                 let session = incoming.session(
                     key, attempt: number.attempt, of: origin, now: now, using: &services)
-                receive(request, bytes, attempt: number.attempt, in: session, now: now)
+                receive(
+                    request, frame.body.span.extracting(range), attempt: number.attempt,
+                    in: session, now: now)
             case .part(let key, let range):
                 let part = frame.body.span.extracting(range)
-                let loop = services.cluster.loop(of: key.group)
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(part: part, key, to: &elsewhere[loop, default: header])
-                    continue
-                }
                 incoming.receive(part: part, of: key, from: origin, now: now, using: &services)
-            case .closed(let connection):
-                incoming.close(connection, of: origin, using: &services)
-                for loop in 0..<services.settings.loopCount
-                where loop != services.settings.loopIndex && !isRelayed {
-                    ForwardFrame.append(
-                        closed: connection, to: &elsewhere[loop, default: header])
-                }
+            case .closed(let connection): incoming.close(connection, of: origin, using: &services)
             case .unblock(let key, let ending):
-                let loop = services.cluster.loop(of: key.group)
                 guard let ending = WaitEnding(rawValue: ending) else {
                     services.statistics.badFrames += 1
-                    continue
-                }
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(unblock: ending, key, to: &elsewhere[loop, default: header])
                     continue
                 }
                 guard let session = incoming.session(key, of: origin) else { continue }
@@ -129,54 +106,21 @@ extension LoopCore {
                     forwarding.doubtWaits(at: node, now: now)
                     settler.republish()
                 }
-                for loop in 0..<services.settings.loopCount
-                where loop != services.settings.loopIndex && !isRelayed {
-                    ForwardFrame.appendKeepalive(
-                        isNewLink: isNewLink, to: &elsewhere[loop, default: header])
-                }
             case .hold(let isHeld):
                 services.outbox.replyHolds.receive(isHeld: isHeld, from: origin, now: now.boot)
                 services.connections.probesReplies = true
-                for loop in 0..<services.settings.loopCount
-                where loop != services.settings.loopIndex && !isRelayed {
-                    ForwardFrame.append(hold: isHeld, to: &elsewhere[loop, default: header])
-                }
             case .wishes(let place):
-                let chunk = place.chunk(in: frame.body)
-                let loop = services.cluster.loop(of: chunk.group)
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(.wishes, chunk, to: &elsewhere[loop, default: header])
-                    continue
-                }
                 receive(
-                    chunk, from: Audience.Address(origin: origin, incarnation: reader.incarnation),
-                    now: now)
+                    place.chunk(in: frame.body),
+                    from: Audience.Address(origin: origin, incarnation: incarnation), now: now)
             case .settle(let key, let range):
-                let loop = services.cluster.loop(of: key.group)
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(
-                        .settle, body: frame.body.span.extracting(range), key,
-                        to: &elsewhere[loop, default: header])
-                    continue
-                }
                 receive(
-                    try SettleQuery(decoding: frame.body, in: range),
-                    from: ChannelAddress(
-                        key: key, origin: origin, incarnation: reader.incarnation, attempt: 0),
+                    try SettleQuery(decoding: frame.body, in: range), from: address(of: key),
                     now: now)
             case .batch(let key, let range):
-                let loop = services.cluster.loop(of: key.group)
-                guard loop == services.settings.loopIndex || isRelayed else {
-                    ForwardFrame.append(
-                        .batch, body: frame.body.span.extracting(range), key,
-                        to: &elsewhere[loop, default: header])
-                    continue
-                }
                 if PooledReads.isOne(frame.body.span.extracting(range)) {
-                    let address = ChannelAddress(
-                        key: key, origin: origin, incarnation: incarnation, attempt: 0)
                     try PooledReads(decoding: frame.body, in: range).serve(
-                        frame.body.span, to: address, now: now, &replicas, &services)
+                        frame.body.span, to: address(of: key), now: now, &replicas, &services)
                     continue
                 }
                 let batch = try ReadBatch(decoding: frame.body, in: range)

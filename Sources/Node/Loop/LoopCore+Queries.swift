@@ -58,11 +58,9 @@ extension LoopCore {
         switch query {
         case .keyCount: return `continue`(.keyCount(number), now: now)
         case .replicas(let wish):
-            replicas.wait(
-                for: wish,
-                of: wish.connection.loop == services.settings.loopIndex
-                    ? services.connections.session(wish.connection.connection) : nil,
-                number: number, now: now, using: &services)
+            let isOwn = wish.connection.loop == services.settings.loopIndex
+            let session = isOwn ? services.connections.session(wish.connection.connection) : nil
+            replicas.wait(for: wish, of: session, number: number, now: now, using: &services)
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
         case .save(let second): return replicas.saves.request(second: second, gather: number)
@@ -71,34 +69,21 @@ extension LoopCore {
             result = .done
         case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
         case .lastSave where services.settings.rdbLocation != nil:
-            result =
-                services.settings.loopIndex == 0
-                ? .least(administration.rdbSaves.status.lastSecond) : .done
+            let second = administration.rdbSaves.status.lastSecond
+            result = services.settings.loopIndex == 0 ? .least(second) : .done
         case .lastSave: result = .least(replicas.saves.status.lastSecond)
         case .fsyncs: preconditionFailure("WAITAOF has no part for each loop")
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
         case .loans: result = .loans((borrower?.progress).map { [$0] } ?? [])
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
-        case .report(let wish):
-            var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)
-            own.add(services.executor.calls.caughtErrors)
-            if services.settings.rdbLocation != nil {
-                administration.rdbSaves.amend(
-                    &own, isFirstLoop: services.settings.loopIndex == 0, replicas)
-            }
-            if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
-            result = .report(own)
+        case .report(let wish): result = .report(report(for: wish))
         case .executionCounts(let withCalls):
-            var own = reporter.countersReport(withCalls: withCalls, services)
-            own.add(services.executor.calls.caughtErrors)
-            result = .report(own)
+            result = .report(executionCounts(withCalls: withCalls))
         case .counterSamples(let withCalls):
-            var own = reporter.countersReport(withCalls: withCalls, services)
-            own.add(services.executor.calls.caughtErrors)
             let run = services.outbox.ownAddress.incarnation &+ reporter.resetCount
+            let counts = ExecutionCounts(executionCounts(withCalls: withCalls))
             result = .counterSamples([
-                CounterSample(
-                    loop: services.settings.loopIndex, run: run, counts: ExecutionCounts(own))
+                CounterSample(loop: services.settings.loopIndex, run: run, counts: counts)
             ])
         case .scriptDenials:
             let log = services.executor.accessLog
@@ -166,6 +151,13 @@ extension LoopCore {
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }
+        finishPart(number, result, of: query, now: now)
+    }
+
+    /// Finishes this event loop's part, and asks the peers too if the query sums their counters.
+    private mutating func finishPart(
+        _ number: UInt64, _ result: QueryResult, of query: NodeQuery, now: Moment
+    ) {
         guard query.usesPeerCounters, services.settings.loopIndex == 0, replicas.journal.isOpen
         else {
             return finishPart(number, result)
@@ -175,6 +167,23 @@ extension LoopCore {
         let counts = administration.peerCounters.begin(
             query, for: number, through: &peerQueries, now: now.boot, using: &services)
         if let counts { finishPart(number, counts) }
+    }
+
+    private mutating func report(for wish: InfoWish) -> LoopReport {
+        var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)
+        own.add(services.executor.calls.caughtErrors)
+        if services.settings.rdbLocation != nil {
+            administration.rdbSaves.amend(
+                &own, isFirstLoop: services.settings.loopIndex == 0, replicas)
+        }
+        if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
+        return own
+    }
+
+    private mutating func executionCounts(withCalls: Bool) -> LoopReport {
+        var own = reporter.countersReport(withCalls: withCalls, services)
+        own.add(services.executor.calls.caughtErrors)
+        return own
     }
 
     private mutating func requestRDBSave(_ mode: RDBSaveMode, _ number: UInt64, now: Moment) {

@@ -261,31 +261,8 @@ extension LoopCore {
         }
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
-        var (mayHaveKeys, mayHaveRun) = (true, false)
-        services.connections.areKeysPrefetched = arrival != nil
-        if services.connections[index].firstRequest.isKept,
-            services.connections[index].firstRequest.byteCount == bytes.count
-        {
-            ahead.append(services.connections[index].firstRequest)
-            // A follower serves it as a run of one.
-            mayHaveRun = arrival == nil && ahead.peek()?.note.path == .read
-        } else if arrival != nil {
-            ahead.append(.none, services.connections[index].firstRequest.hints)
-        } else if services.connections[index].firstRequest.isKept,
-            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
-            !services.executor.table.rows[row].alwaysBlocks,
-            case let end = services.connections[index].firstRequest.byteCount, end < bytes.count
-        {
-            ahead.append(services.connections[index].firstRequest)
-            if bytes.count > pipelineByteCount {
-                _ = replicas.prefetchKeys(
-                    of: bytes.extracting(end...), by: services.connections.parser(for: index),
-                    database: services.connections[index].database, into: &ahead, using: services)
-                (mayHaveKeys, mayHaveRun) = (ahead.isFull, true)
-                services.connections.areKeysPrefetched = true
-            }
-        }
-        services.connections[index].firstRequest.forget()
+        var (mayHaveKeys, mayHaveRun) = takeKeptRequest(
+            of: index, in: bytes, after: arrival, into: &ahead)
         var used = 0
         var parser = services.connections.parser(for: index)
         defer {
@@ -328,18 +305,11 @@ extension LoopCore {
                 disposition = executeInPlace(
                     ahead.request(parsed, in: rest), for: Requester(index), hints,
                     isFollowed: usedByteCount < rest.count, now: now)
-                if case .accepted = disposition, services.connections[index].forwardedByteCount > 0,
-                    ahead.peek()?.note.path.isSimple == true
-                {
-                    usedByteCount += PipelineRuns.forward(
-                        &ahead, in: rest.extracting(droppingFirst: usedByteCount), of: index,
-                        now: now, &replicas, &forwarding, &services)
-                } else if case .accepted = disposition, services.connections[index].isPublishing,
-                    ahead.peek()?.note.path == .message, subscribers.ignoresMessages(of: index)
-                {
-                    usedByteCount += PipelineRuns.publish(
-                        &ahead, row: hints.row, in: rest.extracting(droppingFirst: usedByteCount),
-                        of: index, now: now, &replicas, &forwarding, &services)
+                if case .accepted = disposition {
+                    usedByteCount += takeFollowingRun(
+                        &ahead, in: rest.extracting(droppingFirst: usedByteCount),
+                        behind: hints.row,
+                        of: index, now: now)
                 }
             } else if let done = parseAndExecute(
                 rest, by: parser, of: index, hints, now: now)
@@ -372,6 +342,61 @@ extension LoopCore {
             }
         }
         return used
+    }
+
+    /// Starts `ahead` with the session's first request, if that is parsed already.
+    @inline(always)
+    private mutating func takeKeptRequest(
+        of index: SessionIndex, in bytes: Span<UInt8>, after arrival: Arrival?,
+        into ahead: inout RequestsAhead<RequestHints>
+    ) -> (mayHaveKeys: Bool, mayHaveRun: Bool) {
+        var (mayHaveKeys, mayHaveRun) = (true, false)
+        services.connections.areKeysPrefetched = arrival != nil
+        if services.connections[index].firstRequest.isKept,
+            services.connections[index].firstRequest.byteCount == bytes.count
+        {
+            ahead.append(services.connections[index].firstRequest)
+            // A follower serves it as a run of one.
+            mayHaveRun = arrival == nil && ahead.peek()?.note.path == .read
+        } else if arrival != nil {
+            ahead.append(.none, services.connections[index].firstRequest.hints)
+        } else if services.connections[index].firstRequest.isKept,
+            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
+            !services.executor.table.rows[row].alwaysBlocks,
+            case let end = services.connections[index].firstRequest.byteCount, end < bytes.count
+        {
+            ahead.append(services.connections[index].firstRequest)
+            if bytes.count > pipelineByteCount {
+                _ = replicas.prefetchKeys(
+                    of: bytes.extracting(end...), by: services.connections.parser(for: index),
+                    database: services.connections[index].database, into: &ahead, using: services)
+                (mayHaveKeys, mayHaveRun) = (ahead.isFull, true)
+                services.connections.areKeysPrefetched = true
+            }
+        }
+        services.connections[index].firstRequest.forget()
+        return (mayHaveKeys, mayHaveRun)
+    }
+
+    /// Takes the requests that can go the same way as the one just forwarded or published, whose command is `row`.
+    ///
+    /// - Returns: How many of `bytes` it has used.
+    @inline(always)
+    private mutating func takeFollowingRun(
+        _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, behind row: Int16,
+        of index: SessionIndex, now: Moment
+    ) -> Int {
+        if services.connections[index].forwardedByteCount > 0,
+            ahead.peek()?.note.path.isSimple == true
+        {
+            return PipelineRuns.forward(
+                &ahead, in: bytes, of: index, now: now, &replicas, &forwarding, &services)
+        }
+        guard services.connections[index].isPublishing, ahead.peek()?.note.path == .message,
+            subscribers.ignoresMessages(of: index)
+        else { return 0 }
+        return PipelineRuns.publish(
+            &ahead, row: row, in: bytes, of: index, now: now, &replicas, &forwarding, &services)
     }
 
     /// Executes the request at the start of `bytes`.

@@ -75,70 +75,82 @@ extension LoopCore {
                 of: request, row: row, in: database, else: otherwise, hint: hint)
         switch verdict {
         case .one(let slot):
-            let location = KeyLocation(slot: slot, database: database)
-            if let error = services.refusal(of: location, for: index) {
-                return services.refuse(requester, error)
-            }
-            // The others have the same slot, and `EXEC` looks again.
-            if services.connections[index].transaction.location == nil, !isKeyless,
-                let disposition = redirectIfElsewhere(slot, for: requester, now: now)
-            {
-                return disposition
-            }
-            let command = services.executor.table.rows[row]
-            if command.isOnce || services.connections[index].transaction.isOnce {
-                // If it was done before, it gets its replies at `EXEC`, however little memory is left.
-                if let error = services.refusalByOnce(of: request, row: row, index) {
-                    return services.refuse(requester, error)
-                }
-            } else if command.needsMemory,
-                request.bytes.count
-                    >= replicas.memoryLeft(for: slot, now: now, by: services.cluster),
-                // Only the whole transaction shows its claim to a reserve.
-                !replicas.mayHaveReserve
-            {
-                services.statistics.memoryRefusals += 1
-                return services.refuse(requester, .outOfMemory)
-            }
-            var passesWritePause = false
-            if command.isScriptOrFlush {
-                if command.mayRunScript { services.connections[index].transaction.hasScript = true }
-                passesWritePause = pause(holdingWrite: request, row: row, now: now) == .all
-                if !command.mayRunScript, services.connections[index].transaction.flush == nil {
-                    services.connections[index].transaction.flush = .flushdb
-                } else if let use = scriptUse(of: request, row, from: index, now: now),
-                    scriptCache.contains(use.key)
-                {
-                    services.connections[index].transaction.note(use)
-                }
-            }
-            if command.mayRunScript, needsSeed(index, in: database) {
-                let seeded = scriptSeeds.take(request, of: index).bytes
-                services.connections[index].transaction.queue(
-                    seeded.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location,
-                    isKeyless: isKeyless, passesWritePause: passesWritePause)
-                return answerQueued(requester)
-            }
-            if command.indexUse != nil,
-                let adapted = IndexRequests.adapted(
-                    request, services.executor.table.commands[row],
-                    for: services.connections[index].client)
-            {
-                services.connections[index].transaction.queue(
-                    adapted.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location)
-                return answerQueued(requester)
-            }
-            services.connections[index].transaction.queue(
-                request.bytes,
-                as: command.isOnce
-                    ? .once(services.connections[index].version)
-                    : command.isCondition ? .condition : .command,
-                isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
-                isKeyless: isKeyless, passesWritePause: passesWritePause)
-            return answerQueued(requester)
+            return queue(
+                request, row, kind, at: KeyLocation(slot: slot, database: database),
+                isKeyless: isKeyless, isMessage: isMessage, for: requester, now: now)
         case .crossSlot: return services.refuse(requester, services.crossSlot(for: index))
         case .none: return services.refuse(requester, services.wrongArgumentCount(of: row))
         }
+    }
+
+    /// Queues a command that runs on a shard.
+    @inline(always)
+    private mutating func queue(
+        _ request: borrowing Request, _ row: Int, _ kind: DispatchTable.Kind,
+        at location: KeyLocation, isKeyless: Bool, isMessage: Bool, for requester: Requester,
+        now: Moment
+    ) -> Disposition {
+        let index = requester.session
+        if let error = services.refusal(of: location, for: index) {
+            return services.refuse(requester, error)
+        }
+        // The others have the same slot, and `EXEC` looks again.
+        if services.connections[index].transaction.location == nil, !isKeyless,
+            let disposition = redirectIfElsewhere(location.slot, for: requester, now: now)
+        {
+            return disposition
+        }
+        let command = services.executor.table.rows[row]
+        if command.isOnce || services.connections[index].transaction.isOnce {
+            // If it was done before, it gets its replies at `EXEC`, however little memory is left.
+            if let error = services.refusalByOnce(of: request, row: row, index) {
+                return services.refuse(requester, error)
+            }
+        } else if command.needsMemory,
+            request.bytes.count
+                >= replicas.memoryLeft(for: location.slot, now: now, by: services.cluster),
+            // Only the whole transaction shows its claim to a reserve.
+            !replicas.mayHaveReserve
+        {
+            services.statistics.memoryRefusals += 1
+            return services.refuse(requester, .outOfMemory)
+        }
+        var passesWritePause = false
+        if command.isScriptOrFlush {
+            if command.mayRunScript { services.connections[index].transaction.hasScript = true }
+            passesWritePause = pause(holdingWrite: request, row: row, now: now) == .all
+            if !command.mayRunScript, services.connections[index].transaction.flush == nil {
+                services.connections[index].transaction.flush = .flushdb
+            } else if let use = scriptUse(of: request, row, from: index, now: now),
+                scriptCache.contains(use.key)
+            {
+                services.connections[index].transaction.note(use)
+            }
+        }
+        if command.mayRunScript, needsSeed(index, in: location.database) {
+            let seeded = scriptSeeds.take(request, of: index).bytes
+            services.connections[index].transaction.queue(
+                seeded.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location,
+                isKeyless: isKeyless, passesWritePause: passesWritePause)
+            return answerQueued(requester)
+        }
+        if command.indexUse != nil,
+            let adapted = IndexRequests.adapted(
+                request, services.executor.table.commands[row],
+                for: services.connections[index].client)
+        {
+            services.connections[index].transaction.queue(
+                adapted.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location)
+            return answerQueued(requester)
+        }
+        services.connections[index].transaction.queue(
+            request.bytes,
+            as: command.isOnce
+                ? .once(services.connections[index].version)
+                : command.isCondition ? .condition : .command,
+            isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
+            isKeyless: isKeyless, passesWritePause: passesWritePause)
+        return answerQueued(requester)
     }
 
     private mutating func answerQueued(_ requester: Requester) -> Disposition {

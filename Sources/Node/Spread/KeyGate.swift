@@ -113,8 +113,7 @@ struct KeyGate {
         let isLong = replicas.isSentInParts(request.bytes.count, to: shard, using: services)
         let isChainable =
             command.kind(onOneShard: true).isWrite && location.database == SpreadRules.database
-            && !command.isBlocking
-            && !isLong
+            && !command.isBlocking && !isLong
         let isBehind =
             replicas.isBehindOwnWrite(session, shard, services)
             || replicas.mustWaitForLongRequest(session, isLong: false, on: shard)
@@ -142,21 +141,11 @@ struct KeyGate {
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
             guard let loan = KeyLoanRequest(step, request) else { return .refuse(.syntax) }
-            if step == .room, loan.number > 0,
-                Self.hasRoomForMove(
-                    from: SlotID(UInt16(truncatingIfNeeded: loan.number - 1)), to: shard, replicas,
-                    services)
-            {
-                return .acknowledge
-            }
-            if step == .scan, replicas.shards[shard].ownedMachine.capturesDelayScan(at: loan.number)
-            {
-                let isStalled = waitedMilliseconds(session, now: now) >= Self.lagMilliseconds
-                return isStalled ? .refuse(CommandError(KeyMover.captureObstacle)) : .wait
-            }
             return verdict(
-                on: loan, on: shard, hasUnappliedStep: !changing.isEmpty, &borrower, now: now,
-                replicas)
+                onMove: loan, step, on: shard, for: session, now: now, replicas, services)
+                ?? verdict(
+                    on: loan, on: shard, hasUnappliedStep: !changing.isEmpty, &borrower, now: now,
+                    replicas)
         }
 
         let machine = replicas.shards[shard].ownedMachine
@@ -182,33 +171,12 @@ struct KeyGate {
             }
             ownership.add(lesson.keys)
         }
-        if ownership.hasForeignKey, !machine.isHome { return isBehind ? .giveWay : .detour }
-        if let refusal = ownership.refusal { return .refuse(refusal) }
-        if ownership.lacksKeys {
-            guard machine.isHome else { return .wait }
-            guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
-                return .refuse(.loanTooLarge)
-            }
-            if !keys.isEmpty {
-                borrower?.wants.add(keys, for: reference, fingerprint: fingerprint, now: now)
-                borrowers[session] = shard
-            }
-            return .wait
-        }
-        if ownership.followsElements, isBehind { return .giveWay }
-        if ownership.usesAllKeys, ownership.hasBorrowedKey {
-            return .refuse(
-                .unservable(
-                    "a pattern of SORT can't be used with keys of other shards",
-                    rule: machine.spreadRules.prefixes.first))
-        }
-        if ownership.usesAllKeys, !changing.isEmpty || !machine.ledger.isEmpty { return .wait }
-        if ownership.isMisrouted {
-            // Either this shard or the client's node has yet to learn the rules. The node then asks all shards.
-            if waitedMilliseconds(session, now: now) < Self.misroutedMilliseconds { return .wait }
-            if case .session(let name) = command.kind, name.concernsAllKeys {
-                return isBehind ? .giveWay : .detour
-            }
+        if let verdict = obstacle(
+            to: ownership, of: command, on: shard, machine, for: reference,
+            fingerprint: fingerprint, isBehind: isBehind, hasUnappliedStep: !changing.isEmpty,
+            &borrower, now: now)
+        {
+            return verdict
         }
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
         terms.hasBorrowedKey = ownership.hasBorrowedKey
@@ -234,6 +202,64 @@ struct KeyGate {
             fingerprint: fingerprint,
             mayGrow: isChainable && !services.executor.isReadOnlyScript(row, request, on: machine))
         return .admit(terms)
+    }
+
+    /// Why a request with these keys can't be admitted now. Keys that are missing on the home shard are requested.
+    private mutating func obstacle(
+        to ownership: borrowing KeyOwnership, of command: DispatchTable.Row, on shard: ShardIndex,
+        _ machine: StateMachine, for reference: SessionReference, fingerprint: UInt64,
+        isBehind: Bool, hasUnappliedStep: Bool, _ borrower: inout KeyBorrower?, now: Instant
+    ) -> Verdict? {
+        let session = reference.index
+        if ownership.hasForeignKey, !machine.isHome { return isBehind ? .giveWay : .detour }
+        if let refusal = ownership.refusal { return .refuse(refusal) }
+        if ownership.lacksKeys {
+            guard machine.isHome else { return .wait }
+            guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
+                return .refuse(.loanTooLarge)
+            }
+            if !keys.isEmpty {
+                borrower?.wants.add(keys, for: reference, fingerprint: fingerprint, now: now)
+                borrowers[session] = shard
+            }
+            return .wait
+        }
+        if ownership.followsElements, isBehind { return .giveWay }
+        if ownership.usesAllKeys, ownership.hasBorrowedKey {
+            return .refuse(
+                .unservable(
+                    "a pattern of SORT can't be used with keys of other shards",
+                    rule: machine.spreadRules.prefixes.first))
+        }
+        if ownership.usesAllKeys, hasUnappliedStep || !machine.ledger.isEmpty { return .wait }
+        if ownership.isMisrouted {
+            // Either this shard or the client's node has yet to learn the rules. The node then asks all shards.
+            if waitedMilliseconds(session, now: now) < Self.misroutedMilliseconds { return .wait }
+            if case .session(let name) = command.kind, name.concernsAllKeys {
+                return isBehind ? .giveWay : .detour
+            }
+        }
+        return nil
+    }
+
+    /// The verdict on a step of a move that needs no log entry, or must wait for captured events.
+    private mutating func verdict(
+        onMove loan: KeyLoanRequest, _ step: KeyLoanStep, on shard: ShardIndex,
+        for session: SessionIndex, now: Instant, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Verdict? {
+        if step == .room, loan.number > 0,
+            Self.hasRoomForMove(
+                from: SlotID(UInt16(truncatingIfNeeded: loan.number - 1)), to: shard, replicas,
+                services)
+        {
+            return .acknowledge
+        }
+        if step == .scan, replicas.shards[shard].ownedMachine.capturesDelayScan(at: loan.number) {
+            let isStalled = waitedMilliseconds(session, now: now) >= Self.lagMilliseconds
+            return isStalled ? .refuse(CommandError(KeyMover.captureObstacle)) : .wait
+        }
+        return nil
     }
 
     private mutating func verdict(

@@ -354,7 +354,7 @@ package struct ForwardReader {
 
     /// A ``FeedChunk`` within its frame. An item that held it would be slower to read, whatever its kind.
     package struct ChunkPlace {
-        fileprivate let group: GroupID
+        package let group: GroupID
         fileprivate let attempt: UInt32
         fileprivate let offset: UInt64
         fileprivate let bytes: Range<Int>
