@@ -11,6 +11,7 @@ extension Setting {
             || [
                 "node.name", "cluster.seeds", "listen.plain", "listen.metrics", "security.password",
                 "security.insecure", "listen.unix", "listen.unix-mode", "node.zone",
+                "raft.follower-reads",
             ].contains(key)
     }
 }

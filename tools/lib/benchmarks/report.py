@@ -3,13 +3,14 @@ from collections.abc import Sequence
 
 from . import network_report
 from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle, imports,
-                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, pubsub, queues, read_scaling, snapshots, standalone_port,
-                   thread_scaling, throughput)
+                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling, snapshots,
+                   standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 # The single-row sections between throughput and pub/sub, in page order.
 SECTIONS = {
     read_scaling.ROW: read_scaling.markdown,
+    proxy_reads.ROW: proxy_reads.markdown,
     thread_scaling.ROW: thread_scaling.markdown,
     loop_affinity.ROW: loop_affinity.markdown,
     failover.ROW: failover.markdown,
