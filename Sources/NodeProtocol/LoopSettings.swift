@@ -74,8 +74,8 @@ package struct LoopSettings: Sendable {
     package var takesShortWay = true
     /// Whether the fast path uses ``ApplyLevel/compactRuns``. Its frames then differ from those of the general path.
     package var compactsRuns = true
-    /// From how many forwarded requests, of how many clients, an event loop delegates reads to followers; `nil`: never.
-    package var delegationLoad: (requestsPerTick: Int, clientCount: Int)? = (200, 8)
+    /// From how many forwarded requests, of how many clients, an event loop sends reads in batches; `nil`: never.
+    package var batchingLoad: (requestsPerTick: Int, clientCount: Int)? = (200, 8)
     /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
     package var applyPauseMilliseconds = 0
     /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.

@@ -112,12 +112,12 @@ enum FrameFuzz {
                 ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
             case .batch(let key, let range):
                 _ = try? ReadBatch(decoding: body, in: range)
-                _ = try? PooledReads(decoding: body, in: range)
+                _ = ReadBatch.refusal(ofOldFormat: body.span.extracting(range))
                 ForwardFrame.append(.batch, body: body.span.extracting(range), key, to: &bytes)
             case .batchReply(let key, let range):
-                let pooled = try? PooledReads.Reply(decoding: body, in: range)
-                for position in 0..<PooledReads.countLimit {
-                    precondition(pooled?.range(at: position)?.upperBound ?? 0 <= range.upperBound)
+                let reply = try? ReadBatch.Reply(decoding: body, in: range)
+                for position in 0..<ReadBatch.countLimit {
+                    precondition(reply?.range(at: position)?.upperBound ?? 0 <= range.upperBound)
                 }
                 ForwardFrame.append(.batchReply, body: body.span.extracting(range), key, to: &bytes)
             case .receipt(let key, let range):

@@ -8,7 +8,8 @@ import proxies
 import pytest
 from harness import request
 from pipelines import Connection, get
-from test_replica_reads import SETTINGS, repeat_until_counted
+from released_programs import program_of
+from test_replica_reads import DELEGATED, SETTINGS, Readers, count, repeat_until_counted
 
 POOLED = "martlet_pooled_reads"
 
@@ -86,3 +87,38 @@ def test_no_stale_read_during_loans_moves_and_failures(nodes, proxy):
             run_during(recover, victim)
             nodes.wait_ready()
         run_during(spread, nodes, "--remove", "m:")
+
+
+def read_through_a_proxy(nodes):
+    keys = [b"c:%d" % number for number in range(16)]
+    with proxies.running(nodes, "proxy.timeout=60s") as proxy, Readers(proxy.port) as readers:
+        readers.clients[0].pipeline([request(["SET", key, key]) for key in keys])
+
+        def step():
+            readers.step()
+            for client in readers.clients:
+                client.socket.sendall(b"".join(map(get, keys)))
+            for client in readers.clients:
+                assert [client.reply() for _ in keys] == keys
+        repeat_until_counted(step, [proxy.port], POOLED, 15_000)
+        assert count(proxy.port, DELEGATED) == 0
+
+
+def test_a_proxy_and_nodes_of_different_releases(monkeypatch):
+    """Batches of spread keys have the same format in both. Those for followers don't, so their reads are forwarded."""
+    try:
+        old, new = program_of("3b352e21"), harness.MARTLET
+    except harness.Skip as reason:
+        pytest.skip(str(reason))
+    monkeypatch.setattr(harness, "MARTLET", old)
+    with harness.cluster(3, (*SETTINGS, "cluster.shards=3")) as mixed:
+        spread(mixed, "--add", "c:")
+        monkeypatch.setattr(harness, "MARTLET", new)
+        read_through_a_proxy(mixed)
+        with Connection(mixed.nodes[0]["plain_port"]) as client:
+            client.run("CONFIG", "SET", "hold-level", "yes")
+        for number in (1, 2, 3):
+            mixed.restart(number)
+            mixed.wait_ready()
+        monkeypatch.setattr(harness, "MARTLET", old)
+        read_through_a_proxy(mixed)

@@ -118,29 +118,44 @@ extension LoopCore {
                     try SettleQuery(decoding: frame.body, in: range), from: address(of: key),
                     now: now)
             case .batch(let key, let range):
-                if PooledReads.isOne(frame.body.span.extracting(range)) {
-                    try PooledReads(decoding: frame.body, in: range).serve(
-                        frame.body.span, to: address(of: key), now: now, &replicas, &services)
-                    continue
-                }
-                let batch = try ReadBatch(decoding: frame.body, in: range)
-                let session = incoming.session(
-                    key, attempt: 0, of: origin, now: now, using: &services)
-                // That keeps the channel from being closed as idle.
-                incoming.take(0, in: session, now: now)
-                if let staleness = batch.staleness {
-                    staleReads.serve(
-                        batch, staleness, of: session, now: now, &followerReads, replicas, &services
-                    )
-                } else {
-                    followerReads.add(batch, of: session, now: now, replicas, &services)
-                }
+                try receiveBatch(frame.body, in: range, from: address(of: key), now: now)
             case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
                 .receipt,
                 .position:
                 services.statistics.badFrames += 1
             }
         }
+    }
+
+    @inline(never)
+    private mutating func receiveBatch(
+        _ frame: [UInt8], in range: Range<Int>, from sender: ChannelAddress, now: Moment
+    ) throws(DecodingFailure) {
+        if let refusal = ReadBatch.refusal(ofOldFormat: frame.span.extracting(range)) {
+            guard services.isLinked(to: sender.origin.node) else { return }
+            return services.outbox.send(.batchReply, refusal, to: sender)
+        }
+        let batch = try ReadBatch(decoding: frame, in: range)
+        var session: SessionReference?
+        if batch.options.isOfOneClient {
+            let index = incoming.session(
+                sender.key, attempt: 0, of: sender.origin, now: now, using: &services)
+            // That keeps the session from being closed as idle.
+            incoming.take(0, in: index, now: now)
+            session = services.connections.reference(to: index)
+        }
+        let reads = IncomingBatch(batch: batch, sender: sender, session: session)
+        guard let database = batch.options.database else {
+            return reads.serve(on: nil, &followerReads.accesses, now: now, &replicas, &services)
+        }
+        guard services.settings.raft.servesFollowerReads,
+            let shard = followerReads.follower(of: database, replicas)
+        else { return reads.refuse(&services) }
+        guard let staleness = batch.options.staleness else {
+            return followerReads.add(reads, to: shard, now: now, &services)
+        }
+        staleReads.serve(
+            reads, staleness, on: shard, &followerReads.accesses, now: now, &replicas, &services)
     }
 
     /// The fast path for a frame's requests: each is parsed once, keys are prefetched together, and a channel is looked up once for a run.
@@ -374,7 +389,7 @@ extension LoopCore {
         defer {
             while let message = forwarding.cutOffMessages.popLast() { announcements.add(message) }
             while let range = forwarding.batchReplies.popLast() {
-                delegation.receive(frame.body, in: range, now: now, &services)
+                batcher.receive(frame.body, in: range, now: now, &services)
             }
         }
         for chunk in try forwarding.receiveReplies(frame, from: node, now: now, using: &services) {
@@ -402,7 +417,7 @@ extension LoopCore {
         if kind == .bulk, isUp { requestBaselines(now: now.boot) }
         if kind == .bulk, !isUp {
             forwarding.linkLost(to: node, now: now, using: &services)
-            delegation.linkLost(to: node, now: now, &services)
+            batcher.linkLost(to: node, now: now, &services)
             incoming.linkLost(to: node, now: now, using: &services)
             replicas.endCancelledWaits(now: now, using: &services)
             subscribers.linkLost(to: node, now: now.boot, using: &services)

@@ -197,8 +197,8 @@ extension LoopCore {
     ) -> Int {
         let countBefore = services.statistics.commands
         let used =
-            services.connections.mayReadStale && services.connections[index].hasSocket
-            ? useAllowingStaleness(bytes, of: index, after: arrival, now: now)
+            mayRouteReads(of: index)
+            ? routeReads(in: bytes, of: index, after: arrival, now: now)
             : executeRequests(in: bytes, of: index, after: arrival, now: now)
         let count = services.statistics.commands &- countBefore
         if services.loadProfiler.count(requests: count) {
@@ -207,58 +207,70 @@ extension LoopCore {
         return used
     }
 
-    /// Serves the leading reads as ``StaleReads`` allows, and notes whether the rest may have written.
+    /// False only if the ``ReadRoute`` of any input is ``ReadRoute/leaders``.
+    @inline(always)
+    private func mayRouteReads(of index: SessionIndex) -> Bool {
+        let database = services.connections[index].database
+        return services.connections.mayReadStale
+            || services.statistics.forwards >= batcher.leastForwardCount
+            || (services.cluster.routesByRules(database)
+                ? !replicas.shardIndexes.isEmpty
+                : followerReads.follower(of: database, replicas) != nil)
+    }
+
+    /// Sends the leading reads along their ``ReadRoute``, and executes the rest unless the session has to wait for them.
     @inline(never)
-    private mutating func useAllowingStaleness(
-        _ bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
+    private mutating func routeReads(
+        in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
-        let bound = staleReads.bound(of: index, services)
-        var used = 0
-        while bound > 0, !followerReads.isServing, FollowerReads.mayWait(index, services) {
-            let rest = bytes.extracting(droppingFirst: used)
-            guard let run = StaleReads.run(startingAt: rest, of: index, services) else { break }
-            let staleness = StaleReads.staleness(of: index, bound: bound, now: now.boot, &services)
-            guard let shard = followerReads.follower(of: run.slot, replicas) else {
-                guard case .current = access.knowledge,
-                    delegation.delegate(
-                        rest, at: run.slot, allowing: staleness, of: index, now: now, replicas,
-                        subscribers, &services)
-                else { break }
-                return used
+        let tracksWrites = services.connections.mayReadStale && services.connections[index].hasSocket
+        let bound = tracksWrites ? staleReads.bound(of: index, services) : 0
+        let knowsUsers = if case .current = access.knowledge { true } else { false }
+        var (used, mayBeStale) = (0, true)
+        while true {
+            let (rest, arrival) = (bytes.extracting(droppingFirst: used), used == 0 ? arrival : nil)
+            let isSuspended: Bool
+            switch ReadRoute(
+                of: rest, from: index, bound: mayBeStale ? bound : 0, mayBatch: knowsUsers, now: now,
+                followerReads, &staleReads, &batcher, replicas, subscribers, &services)
+            {
+            case .leaders: isSuspended = false
+            case .follower(let shard):
+                isSuspended = followerReads.suspend(
+                    index, byteCount: rest.count, on: shard, now: now, &services)
+            case .batchToFollower(let follower, let staleness):
+                isSuspended = batcher.add(
+                    rest, of: index, to: follower, staleness, now: now, &replicas, &services)
+            case .batchToLeaders:
+                isSuspended = batcher.add(
+                    rest, of: index, to: nil, nil, now: now, &replicas, &services)
+            case .staleFollower(let shard, let byteCount):
+                let before = services.statistics.followerReads
+                followerReads.admit(index, to: shard, now: now, replicas, services)
+                let count = executeRequests(
+                    in: rest.extracting(first: byteCount), of: index, after: arrival, now: now)
+                followerReads.revoke()
+                services.statistics.staleReads += services.statistics.followerReads - before
+                (used, mayBeStale) = (used + count, count == byteCount)
+                guard used < bytes.count, services.connections[index].takesRequests,
+                    services.connections[index].waitReason == nil
+                else { return used }
+                continue
             }
-            guard staleReads.isFresh(shard, for: staleness, now: now.boot, replicas, services)
-            else { break }
-            let before = services.statistics.followerReads
-            followerReads.admit(index, to: shard, now: now, replicas, services)
-            let count = executeRequests(
-                in: rest.extracting(first: run.byteCount), of: index,
-                after: used == 0 ? arrival : nil, now: now)
-            followerReads.revoke()
-            services.statistics.staleReads += services.statistics.followerReads - before
-            used += count
-            guard used < bytes.count, services.connections[index].takesRequests,
-                services.connections[index].waitReason == nil
-            else { return used }
-            if count < run.byteCount { break }
+            if isSuspended { return used }
+            let count = executeRequests(in: rest, of: index, after: arrival, now: now)
+            if tracksWrites,
+                bound == 0 || !StaleReads.areHarmless(rest.extracting(first: count), services)
+            {
+                services.connections[index].noteUnfinishedWrites()
+            }
+            return used + count
         }
-        let rest = bytes.extracting(droppingFirst: used)
-        let count = executeRequests(in: rest, of: index, after: used == 0 ? arrival : nil, now: now)
-        if bound == 0 || !StaleReads.areHarmless(rest.extracting(first: count), services) {
-            services.connections[index].noteUnfinishedWrites()
-        }
-        return used + count
     }
 
     private mutating func executeRequests(
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
-        if followerReads.suspend(index, before: bytes, now: now, replicas, &services) { return 0 }
-        if services.statistics.forwards >= delegation.leastForwardCount, !followerReads.isServing,
-            case .current = access.knowledge,
-            delegation.delegate(bytes, of: index, now: now, &replicas, subscribers, &services)
-        {
-            return 0
-        }
         services.executor.calls.pause()
         var ahead = RequestsAhead(blank: RequestHints())
         var (mayHaveKeys, mayHaveRun) = takeKeptRequest(

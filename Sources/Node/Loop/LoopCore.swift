@@ -27,7 +27,7 @@ package struct LoopCore: ~Copyable {
     var settler = Settler()
     var followerReads = FollowerReads()
     var staleReads = StaleReads()
-    var delegation = ReadDelegation()
+    var batcher = ReadBatcher()
     private var readIndexResponder = ReadIndexResponder()
     var failoverRouting = FailoverRouting()
     var reloadPrompts = ReloadPrompts()
@@ -114,7 +114,7 @@ package struct LoopCore: ~Copyable {
         replicas.tick(now: now, using: &services)
         takeReplicaEvents(now: now)
         followerReads.accesses.report(replicas, &services)
-        delegation.tick(now: now, &services)
+        batcher.tick(now: now, &services)
         failoverRouting.tick(services)
         reloadPrompts.tick(now: now.boot, services.cluster)
         forwarding.failOverdue(now: now, using: &services)
@@ -232,7 +232,7 @@ package struct LoopCore: ~Copyable {
         }
         if !followerReads.isIdle { followerReads.sendRequests(now: now, replicas, &services) }
         if !staleReads.isIdle { staleReads.sendProbes(now: now.boot, replicas, &services) }
-        if delegation.pool.hasUnsent { delegation.pool.send(now: now, &services) }
+        if batcher.hasUnsent { batcher.send(now: now, &services) }
         migrator.endTurn(using: &services)
         services.outbox.endTurn(now: now.boot)
         if services.outbox.mayHoldReplies { services.connections.probesReplies = true }

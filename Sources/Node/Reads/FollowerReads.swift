@@ -23,16 +23,15 @@ struct FollowerReads: ~Copyable {
         var nextReply: UInt64
         /// If this changes, the session may have read from another shard after the read index was taken.
         var usedByteCount: Int
-        /// Whether it stands for the next of ``Follower/batches`` instead of input.
-        var isBatch: Bool
     }
 
     /// Not private: Swift 6.3 would fail to link its metadata into the targets that own a ``LoopCore``.
     struct Follower {
-        var queue: ReadIndexQueue<Waiter>
+        /// `nil` stands for the next of ``batches``.
+        var queue: ReadIndexQueue<Waiter?>
         /// Of the unanswered requests.
         var term = Term.zero
-        var batches = Deque<ReadBatch>()
+        var batches = Deque<IncomingBatch>()
     }
 
     /// How often a client's input is forwarded after a follower could serve only a part of it.
@@ -53,20 +52,6 @@ struct FollowerReads: ~Copyable {
 
     // MARK: Waiting
 
-    /// Suspends a session until there is a read index, if a follower can serve the first request of its input.
-    @inline(always)
-    mutating func suspend(
-        _ index: SessionIndex, before input: Span<UInt8>, now: Moment,
-        _ replicas: borrowing Replicas, _ services: inout LoopServices
-    ) -> Bool {
-        let database = services.connections[index].database
-        if services.cluster.routesByRules(database) {
-            return suspend(index, byRulesBefore: input, now: now, replicas, &services)
-        }
-        guard let shard = follower(of: database, replicas) else { return false }
-        return suspend(index, before: input, on: shard, now: now, &services)
-    }
-
     /// The follower of a numbered database, unless input is being executed at a read index.
     @inline(always)
     func follower(of database: DatabaseID, _ replicas: borrowing Replicas) -> ShardIndex? {
@@ -83,115 +68,21 @@ struct FollowerReads: ~Copyable {
         return shard
     }
 
-    @inline(never)
-    private mutating func suspend(
-        _ index: SessionIndex, before input: Span<UInt8>, on shard: ShardIndex, now: Moment,
-        _ services: inout LoopServices
-    ) -> Bool {
-        guard Self.mayWait(index, services), Self.beginsWithPlainRead(input, of: index, &services)
-        else { return false }
-        return wait(index, byteCount: input.count, on: shard, now: now, &services)
-    }
-
-    @inline(never)
-    private mutating func suspend(
-        _ index: SessionIndex, byRulesBefore input: Span<UInt8>, now: Moment,
-        _ replicas: borrowing Replicas, _ services: inout LoopServices
-    ) -> Bool {
-        guard !replicas.shardIndexes.isEmpty, grant == nil, Self.mayWait(index, services),
-            let first = Self.slot(ofFirstRead: input, of: index, services),
-            let shard = follower(of: first.slot, replicas)
-        else { return false }
-        // A pipeline over many shards is forwarded whole.
-        if first.byteCount < input.count {
-            guard
-                let second = Self.slot(
-                    ofFirstRead: input.extracting(first.byteCount...), of: index, services),
-                replicas.shard(of: second.slot) == shard
-            else { return false }
-        }
-        return wait(index, byteCount: input.count, on: shard, now: now, &services)
-    }
-
-    /// Whether it is a standalone client that has nothing in progress.
+    /// Suspends a session until there is a read index, unless the follower has failed to get the last one.
     @inline(always)
-    static func mayWait(_ index: SessionIndex, _ services: borrowing LoopServices) -> Bool {
-        services.settings.raft.servesFollowerReads && services.connections[index].isOrdinary
-            && services.connections[index].isStandaloneClient
-            && services.connections[index].hasNoPendingReplies
-            && !services.connections[index].hasInputEnded
-            && !services.connections[index].transaction.isExecuting
-            && services.connections.replyWaitReason(of: index) == nil
-            && !services.connections.budget.holdsReplies
-    }
-
-    /// The slot and length of the first request, if that is a short plain read of one slot of a numbered database.
-    static func slot(
-        ofFirstRead input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
-    ) -> (slot: SlotID, byteCount: Int)? {
-        var frame = RequestFrame()
-        guard
-            case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
-                input.extracting(first: 8 << 10), into: &frame)
-        else { return nil }
-        let request = Request(bytes: input.extracting(first: byteCount), frame: frame)
-        var hints = RequestHints()
-        services.executor.classify(
-            request, byteLimit: services.settings.limits.writeByteCount, &hints)
-        guard PlainReader.accepts(request, hints, services) else { return nil }
-        let database = services.connections[index].database
-        guard services.cluster.spreads(database) else {
-            return database.slot.map { ($0, byteCount) }
-        }
-        guard
-            case .one(let slot) = services.executor.table.rows[Int(hints.row)].slot(
-                of: request, by: services.cluster.spreadRules, else: nil)
-        else { return nil }
-        return (slot, byteCount)
-    }
-
-    @inline(always)
-    private mutating func wait(
+    mutating func suspend(
         _ index: SessionIndex, byteCount: Int, on shard: ShardIndex, now: Moment,
         _ services: inout LoopServices
     ) -> Bool {
-        guard services.connections[index].skippedFollowerReadCount == 0 else {
-            services.connections[index].skippedFollowerReadCount -= 1
-            return false
+        guard add(Self.waiter(index, byteCount: byteCount, services), to: shard, now: now, services)
+        else { return false }
+        // The rules may change meanwhile.
+        if services.connections[index].firstRequest.hints.slot != nil {
+            services.connections[index].firstRequest.forget()
         }
-        guard add(index, byteCount: byteCount, to: shard, now: now, services) else { return false }
         services.connections[index].partial = PartialRequest()
         services.connections[index].waitReason = .readIndex
         return true
-    }
-
-    private static func beginsWithPlainRead(
-        _ input: Span<UInt8>, of index: SessionIndex, _ services: inout LoopServices
-    ) -> Bool {
-        if services.connections[index].firstRequest.isKept,
-            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
-            services.executor.table.rows[row].subcommands.isEmpty
-        {
-            return services.executor.table.rows[row].isPlainRead
-        }
-        // A request that arrives in many pieces must not be parsed from its start each time.
-        let bytes = input.extracting(
-            first: services.connections[index].partial.isEmpty ? 64 << 10 : 512)
-        var frame = RequestFrame()
-        guard
-            case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
-                bytes, into: &frame)
-        else { return false }
-        let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
-        var hints = RequestHints()
-        services.executor.classify(
-            request, byteLimit: services.settings.limits.writeByteCount, &hints)
-        if byteCount <= arrivalByteLimit, services.connections[index].partial.isEmpty {
-            services.connections[index].firstRequest.keep(request, hints)
-        }
-        if hints.path.isSimple { return hints.path == .read }
-        guard let row = services.executor.table.find(request) else { return false }
-        return services.executor.table.rows[row].isPlainRead
     }
 
     /// A waiting session has received more input. That needs a read index of its own, which is requested without delay.
@@ -203,39 +94,37 @@ struct FollowerReads: ~Copyable {
             let shard = replicas.shard(of: slot),
             !services.cluster.routesByRules(services.connections[index].database)
         else { return }
-        _ = add(
-            index, byteCount: services.connections[index].input.count, to: shard, now: now, services
-        )
+        let byteCount = services.connections[index].input.count
+        _ = add(Self.waiter(index, byteCount: byteCount, services), to: shard, now: now, services)
     }
 
-    /// Keeps the reads that another node has delegated until there is a read index, or refuses them.
-    @inline(never)
+    /// Keeps a batch until there is a read index, or refuses it.
     mutating func add(
-        _ batch: ReadBatch, of index: SessionIndex, now: Moment, _ replicas: borrowing Replicas,
-        _ services: inout LoopServices
+        _ batch: IncomingBatch, to shard: ShardIndex, now: Moment, _ services: inout LoopServices
     ) {
-        guard services.settings.raft.servesFollowerReads,
-            let shard = follower(of: batch.location.slot, replicas),
-            add(index, byteCount: 0, to: shard, now: now, services)
-        else { return batch.refuse(for: index, &services) }
+        guard add(nil, to: shard, now: now, services) else { return batch.refuse(&services) }
         followers[shard].batches.append(batch)
     }
 
+    @inline(always)
+    private static func waiter(
+        _ index: SessionIndex, byteCount: Int, _ services: borrowing LoopServices
+    ) -> Waiter {
+        Waiter(
+            session: services.connections.reference(to: index),
+            receivedByteCount: services.connections[index].receivedByteCount,
+            nextReply: services.connections[index].replies.next,
+            usedByteCount: services.connections[index].receivedByteCount &- byteCount)
+    }
+
     private mutating func add(
-        _ index: SessionIndex, byteCount: Int, to shard: ShardIndex, now: Moment,
-        _ services: borrowing LoopServices
+        _ waiter: Waiter?, to shard: ShardIndex, now: Moment, _ services: borrowing LoopServices
     ) -> Bool {
         while followers.endIndex <= shard {
             followers.append(
                 Follower(queue: ReadIndexQueue(seed: services.outbox.ownAddress.incarnation)))
         }
         if !active.contains(shard) { active.append(shard) }
-        let waiter = Waiter(
-            session: services.connections.reference(to: index),
-            receivedByteCount: services.connections[index].receivedByteCount,
-            nextReply: services.connections[index].replies.next,
-            usedByteCount: services.connections[index].receivedByteCount &- byteCount,
-            isBatch: services.connections[index].isRemote)
         return followers[shard].queue.add(waiter, now: now.boot)
     }
 
@@ -276,8 +165,8 @@ struct FollowerReads: ~Copyable {
                 followers[shard].queue.fail(now: now.boot)
             }
             while let waiter = followers[shard].queue.takeFailed() {
-                if waiter.isBatch {
-                    answerBatch(of: waiter.session, on: shard, clock: nil, replicas, &services)
+                guard let waiter else {
+                    followers[shard].batches.removeFirst().refuse(&services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -287,8 +176,9 @@ struct FollowerReads: ~Copyable {
             while let clock = followers[shard].queue.readIndex?.clock, !services.isTurnSpent,
                 let waiter = followers[shard].queue.takeCovered()
             {
-                if waiter.isBatch {
-                    answerBatch(of: waiter.session, on: shard, clock: clock, replicas, &services)
+                guard let waiter else {
+                    let batch = followers[shard].batches.removeFirst()
+                    batch.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -307,18 +197,6 @@ struct FollowerReads: ~Copyable {
             replicas.shards[shard].applyLimit = followers[shard].queue.readIndex?.index
         }
         return nil
-    }
-
-    /// `clock` is `nil` without a read index.
-    @inline(never)
-    private mutating func answerBatch(
-        of session: SessionReference, on shard: ShardIndex, clock: Int64?,
-        _ replicas: borrowing Replicas, _ services: inout LoopServices
-    ) {
-        let batch = followers[shard].batches.removeFirst()
-        guard let index = services.connections.session(session) else { return }
-        guard let clock else { return batch.refuse(for: index, &services) }
-        batch.serve(for: index, on: shard, clock: clock, &accesses, replicas, &services)
     }
 
     /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``revoke()``.

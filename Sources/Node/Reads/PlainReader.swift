@@ -6,7 +6,7 @@ import Replication
 import Sessions
 import ShardState
 
-/// Runs one session's ``DispatchTable/Row/isPlainRead`` requests on applied state, with one context for all. The caller has established that
+/// Runs consecutive ``DispatchTable/Row/isPlainRead`` requests on applied state, with one context for all. The caller has established that
 /// the state is current, and has prepared the reply writer.
 struct PlainReader: ~Copyable {
     /// What consecutive reads of one command share. As a local value of the caller, its body isn't retained for each read.
@@ -29,18 +29,15 @@ struct PlainReader: ~Copyable {
     private(set) var shard = ShardIndex(-1)
 
     @inline(always)
-    init(for session: SessionIndex, _ services: borrowing LoopServices) {
+    init(for session: SessionIndex?, touchesKeys: Bool, _ services: borrowing LoopServices) {
         self.session = session
         context = services.executor.plainReadContext()
-        context.touchesKeys = services.touchesKeys(session)
+        context.touchesKeys = touchesKeys
     }
 
-    /// For reads without a session.
     @inline(always)
-    init(touchesKeys: Bool, _ services: borrowing LoopServices) {
-        session = nil
-        context = services.executor.plainReadContext()
-        context.touchesKeys = touchesKeys
+    init(for session: SessionIndex, _ services: borrowing LoopServices) {
+        self.init(for: session, touchesKeys: services.touchesKeys(session), services)
     }
 
     /// Whether a request is a valid plain read.

@@ -12,13 +12,6 @@ import ShardState
 ///
 /// Invariant: such a read sees every write that was acknowledged more than the bound ago, and all earlier writes of its connection.
 struct StaleReads {
-    /// Plain reads at the start of a session's input.
-    struct Run {
-        /// That of the first one.
-        let slot: SlotID
-        let byteCount: Int
-    }
-
     /// Tells these probes from the requests of ``ReadIndexQueue``.
     private static var probeMark: UInt64 { 1 << 63 | 1 << 62 }
     /// Input is examined in pieces, so that a long pipeline isn't parsed again whenever it has to wait.
@@ -53,17 +46,9 @@ struct StaleReads {
         return ReadBatch.Staleness(boundMilliseconds: bound, ageNanoseconds: age)
     }
 
-    /// `nil` unless the input begins with a plain read of a numbered database.
-    static func run(
-        startingAt input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices
-    ) -> Run? {
-        guard let first = FollowerReads.slot(ofFirstRead: input, of: index, services) else {
-            return nil
-        }
-        let rest = input.extracting(droppingFirst: first.byteCount).extracting(first: runByteLimit)
-        return Run(
-            slot: first.slot,
-            byteCount: first.byteCount + prefix(of: rest, services) { $0.isPlainRead })
+    /// The length of the plain reads at the start of `input`.
+    static func runByteCount(of input: Span<UInt8>, _ services: borrowing LoopServices) -> Int {
+        prefix(of: input.extracting(first: runByteLimit), services) { $0.isPlainRead }
     }
 
     /// Whether executed requests have certainly written nothing.
@@ -115,32 +100,24 @@ struct StaleReads {
             && !replicas.eventClasses.contains(.miss)
     }
 
-    /// Answers the reads that a proxy or another node has delegated, or none of them if the replica is too stale.
-    @inline(never)
+    /// Answers a batch, or none of its reads if the follower is too stale.
     mutating func serve(
-        _ batch: ReadBatch, _ staleness: ReadBatch.Staleness, of index: SessionIndex, now: Moment,
-        _ followerReads: inout FollowerReads, _ replicas: borrowing Replicas,
+        _ batch: IncomingBatch, _ staleness: ReadBatch.Staleness, on shard: ShardIndex,
+        _ accesses: inout KeyAccesses, now: Moment, _ replicas: inout Replicas,
         _ services: inout LoopServices
     ) {
-        guard services.settings.raft.servesFollowerReads,
-            let shard = followerReads.follower(of: batch.location.slot, replicas)
-        else { return batch.refuse(for: index, &services) }
-        guard isFresh(shard, for: Self.onOwnClock(staleness), now: now.boot, replicas, services)
-        else {
-            return batch.refuse(for: index, isAvailable: true, &services)
-        }
-        let before = services.statistics.followerReads
-        batch.serve(
-            for: index, on: shard, clock: replicas.shards[shard].stamp(now: now),
-            &followerReads.accesses, replicas, &services)
-        services.statistics.staleReads += services.statistics.followerReads - before
-    }
-
-    /// The sender has measured the age, and its clock may be up to a tenth faster.
-    static func onOwnClock(_ staleness: ReadBatch.Staleness) -> ReadBatch.Staleness {
-        ReadBatch.Staleness(
+        // The sender has measured the age, and its clock may be up to a tenth faster.
+        let own = ReadBatch.Staleness(
             boundMilliseconds: staleness.boundMilliseconds,
             ageNanoseconds: staleness.ageNanoseconds / 8 * 7)
+        guard isFresh(shard, for: own, now: now.boot, replicas, services) else {
+            return batch.refuse(isAvailable: true, &services)
+        }
+        let (before, clock) = (
+            services.statistics.followerReads, replicas.shards[shard].stamp(now: now)
+        )
+        batch.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
+        services.statistics.staleReads += services.statistics.followerReads - before
     }
 
     /// Called at the end of each turn.

@@ -74,8 +74,8 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
 /// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from level 15 on)
 /// 23 numbered stream  UInt8 database · the rest as 9 (from apply level 15 on). Without a key: `FLUSHDB` must go to all shards
-/// 24 batch   UInt32 byte count · ``ReadBatch`` for a follower, or ``PooledReads`` for leaders (from level 15 on)
-/// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply`` or ``PooledReads/Reply``
+/// 24 batch   UInt32 byte count · ``ReadBatch`` (from level 15 on)
+/// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply``
 /// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from level 16 on)
 /// ```
 ///

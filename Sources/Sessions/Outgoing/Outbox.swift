@@ -190,7 +190,7 @@ package struct Outbox: Sendable {
         }
     }
 
-    /// Adds an encoded ``ReadBatch`` or ``PooledReads``.
+    /// Adds an encoded ``ReadBatch``.
     package mutating func send(batch: [UInt8], of channel: ChannelKey, to node: NodeID) {
         let place = requests.index(of: node) ?? beginRequests(to: node)
         ForwardFrame.append(.batch, body: batch.span, channel, to: &requests[valueAt: place])

@@ -86,5 +86,13 @@ package struct FirstRequest: Sendable {
         for index in 0..<argumentCount { arguments[index] = request.arguments[index] }
     }
 
+    /// The kept request. `input` must begin with it.
+    @_lifetime(copy input, borrow self) @inline(always)
+    package borrowing func request(in input: Span<UInt8>) -> Request {
+        Request(
+            bytes: input.extracting(first: byteCount),
+            arguments: arguments.span.extracting(first: argumentCount))
+    }
+
     package mutating func forget() { (argumentCount, hints) = (0, RequestHints()) }
 }

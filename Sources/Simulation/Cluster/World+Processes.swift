@@ -146,7 +146,7 @@ extension World {
         settings.tracksHistory = isJudged
         settings.takesShortWay = takesShortWay
         settings.compactsRuns = plan.compactsRuns
-        settings.delegationLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
+        settings.batchingLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
         settings.idleMilliseconds = plan.idleMilliseconds
         settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault

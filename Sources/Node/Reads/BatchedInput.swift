@@ -8,7 +8,7 @@ import Telemetry
 ///
 /// Invariant: the input stays in the session, which has no pending replies and executes nothing meanwhile. So the copy can be
 /// given up at any time, and the input forwarded.
-struct DelegatedInput {
+struct BatchedInput {
     private let session: SessionReference
     /// Where the reads begin among all bytes that the session has received.
     private let start: Int

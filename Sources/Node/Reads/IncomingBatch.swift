@@ -1,0 +1,132 @@
+import Commands
+import Keyspace
+import NodeProtocol
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+import Topology
+
+/// A ``ReadBatch`` on the event loop that serves it. It is answered exactly once. The sender forwards the reads that get no reply.
+struct IncomingBatch {
+    /// A follower whose state is current enough, and its leader's clock.
+    typealias Follower = (shard: ShardIndex, clock: Int64)
+
+    let batch: ReadBatch
+    let sender: ChannelAddress
+    /// Stands for the client in the slow log, if the batch has only one.
+    let session: SessionReference?
+
+    /// Answers what `follower` can serve, or else what this event loop's leases and custody allow at once.
+    @inline(never)
+    func serve(
+        on follower: Follower?, _ accesses: inout KeyAccesses, now: Moment,
+        _ replicas: inout Replicas, _ services: inout LoopServices
+    ) {
+        services.connections.writer.begin(version: batch.options.version)
+        // The slow log can't name the clients of a shared batch.
+        let mayServe =
+            (session != nil || !services.executor.calls.timesEach)
+            && (follower != nil || Self.leadersMayServe(replicas, services))
+        let ends = mayServe ? run(on: follower, &accesses, now: now, &replicas, &services) : []
+        let reply = batch.encodeReply(
+            services.connections.writer.buffer.span, ends: ends,
+            loopCount: services.settings.loopCount)
+        services.connections.writer.buffer.removeAll()
+        send(reply, &services)
+    }
+
+    /// Serves nothing. With `isAvailable`, the sender keeps using this follower.
+    func refuse(isAvailable: Bool = false, _ services: inout LoopServices) {
+        let loopCount = isAvailable ? services.settings.loopCount : 0
+        send(batch.encodeReply(Span(), ends: [], loopCount: loopCount), &services)
+    }
+
+    private func send(_ reply: [UInt8], _ services: inout LoopServices) {
+        guard services.isLinked(to: sender.origin.node) else { return }
+        services.outbox.send(.batchReply, reply, to: sender)
+    }
+
+    /// A read may run again when it is forwarded, so it must have no visible effect.
+    private static func leadersMayServe(
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Bool {
+        services.cluster.standing == .serves && services.cluster.hasSpreadKeys
+            && !services.executor.keySampler.isActive && !replicas.eventClasses.contains(.miss)
+    }
+
+    /// - Returns: Where each reply ends in the reply writer.
+    private func run(
+        on follower: Follower?, _ accesses: inout KeyAccesses, now: Moment,
+        _ replicas: inout Replicas, _ services: inout LoopServices
+    ) -> [UInt32] {
+        let bytes = batch.frame.span.extracting(batch.requests)
+        let database = batch.options.database ?? SpreadRules.database
+        let fixedSlot = batch.options.database?.slot
+        let client = session.flatMap { services.connections.session($0) }
+        var ends: [UInt32] = []
+        ends.reserveCapacity(ReadBatch.countLimit)
+        var ahead = RequestsAhead(blank: RequestHints())
+        var reader = PlainReader(for: client, touchesKeys: batch.options.touchesKeys, services)
+        var used = 0
+        services.executor.calls.pause()
+        services.executor.calls.begin()
+        defer { services.executor.calls.pause() }
+        while used < bytes.count, ends.count < ReadBatch.countLimit, !services.isTurnSpent {
+            let rest = bytes.extracting(droppingFirst: used)
+            if ahead.isUsedUp {
+                ahead.removeAll()
+                _ = replicas.prefetchKeys(
+                    of: rest, by: RequestParser(limits: .unlimited), database: database,
+                    into: &ahead, using: services)
+            }
+            guard let (parsed, hints) = ahead.next(), parsed.isKept,
+                let slot = fixedSlot ?? hints.slot
+            else { break }
+            let request = ahead.request(parsed, in: rest)
+            guard PlainReader.accepts(request, hints, services) else { break }
+            let command = PlainReader.Command(Int(hints.row), services)
+            let location = KeyLocation(slot: slot, database: database)
+            used += request.bytes.count
+            if let machine = Self.select(slot, on: follower, for: &reader, now: now, &replicas),
+                machine.slots.serves(slot),
+                reader.run(request, command, at: location, on: machine, &services)
+            {
+                guard services.connections.writer.buffer.count <= ReadBatch.replyByteLimit else {
+                    services.connections.writer.dropReply()
+                    break
+                }
+                if follower == nil {
+                    services.statistics.leaseReads += 1
+                } else {
+                    services.statistics.followerReads += 1
+                    accesses.add(
+                        keysOf: request, command.row, at: location, reader, machine, services)
+                }
+                reader.finish(request, command, isFollowed: used < bytes.count, &services)
+            } else if batch.options.isOfOneClient {
+                // Its later replies would be discarded.
+                break
+            } else {
+                reader = PlainReader(for: nil, touchesKeys: batch.options.touchesKeys, services)
+            }
+            ends.append(UInt32(services.connections.writer.buffer.count))
+        }
+        return ends
+    }
+
+    @inline(always)
+    private static func select(
+        _ slot: SlotID, on follower: Follower?, for reader: inout PlainReader, now: Moment,
+        _ replicas: inout Replicas
+    ) -> StateMachine? {
+        if let follower { return reader.select(follower.shard, present: follower.clock, replicas) }
+        guard let shard = replicas.shard(of: slot), replicas.servesByLease(shard, now: now),
+            let machine = reader.select(
+                shard, present: replicas.shards[shard].view.present, replicas),
+            machine.checksOwnership
+        else { return nil }
+        return machine
+    }
+}

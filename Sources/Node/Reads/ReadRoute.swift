@@ -1,0 +1,101 @@
+import NodeProtocol
+import Primitives
+import PubSub
+import Replication
+import Sessions
+import ShardState
+import Topology
+
+/// Where the reads at the start of a client's input are served (docs/internals/architecture.md). It is decided once for that input.
+/// A route that fails falls back to ``leaders``.
+enum ReadRoute {
+    /// Each request is executed on its shard's leader: here, or by forwarding.
+    case leaders
+    /// The input waits for a read index, and is then executed on this event loop's follower.
+    case follower(ShardIndex)
+    /// This event loop's follower is fresh enough for the client, and serves so many bytes at once.
+    case staleFollower(ShardIndex, byteCount: Int)
+    /// The input is copied into a batch for another node's follower.
+    case batchToFollower(RemoteFollowers.Follower, ReadBatch.Staleness?)
+    /// The input is copied into batches for the leaders of its spread keys.
+    case batchToLeaders
+
+    /// `bound` is the staleness that the client allows, in milliseconds.
+    @inline(always)
+    init(
+        of input: Span<UInt8>, from index: SessionIndex, bound: Int, mayBatch: Bool, now: Moment,
+        _ followerReads: borrowing FollowerReads, _ staleReads: inout StaleReads,
+        _ batcher: inout ReadBatcher, _ replicas: borrowing Replicas,
+        _ subscribers: borrowing Subscribers, _ services: inout LoopServices
+    ) {
+        self = .leaders
+        guard !followerReads.isServing, Self.mayLeaveLeaders(index, services),
+            let first = FirstRead(keeping: input, of: index, &services)
+        else { return }
+        let staleness =
+            bound > 0 ? StaleReads.staleness(of: index, bound: bound, now: now.boot, &services) : nil
+        let follower = followerReads.follower(of: first.slot, replicas)
+        if let follower, let staleness,
+            staleReads.isFresh(follower, for: staleness, now: now.boot, replicas, services)
+        {
+            let rest = input.extracting(droppingFirst: first.byteCount)
+            let byteCount = first.byteCount + StaleReads.runByteCount(of: rest, services)
+            self = .staleFollower(follower, byteCount: byteCount)
+            return
+        }
+        if let follower, Self.stays(on: follower, input, after: first, of: index, replicas, services) {
+            self = .follower(follower)
+        } else if mayBatch, Self.onlyForwards(for: index, subscribers, services) {
+            self = batcher.route(
+                of: first, isPipelined: first.byteCount < input.count, staleness, from: index,
+                now: now.boot, replicas, services)
+        }
+        // The client's recent input has taken two round trips.
+        if case .leaders = self { return }
+        if services.connections[index].skippedFollowerReadCount > 0 {
+            services.connections[index].skippedFollowerReadCount -= 1
+            self = .leaders
+        }
+    }
+
+    /// Whether it is a standalone client that has nothing in progress.
+    @inline(always)
+    private static func mayLeaveLeaders(_ index: SessionIndex, _ services: borrowing LoopServices)
+        -> Bool
+    {
+        services.settings.raft.servesFollowerReads && services.connections[index].isOrdinary
+            && services.connections[index].isStandaloneClient
+            && services.connections[index].hasNoPendingReplies
+            && !services.connections[index].hasInputEnded
+            && !services.connections[index].transaction.isExecuting
+            && services.connections.replyWaitReason(of: index) == nil
+            && !services.connections.budget.holdsReplies
+    }
+
+    /// Whether the second request, if any, reads the same shard. A pipeline over many shards gains nothing from one follower.
+    @inline(always)
+    private static func stays(
+        on shard: ShardIndex, _ input: Span<UInt8>, after first: FirstRead, of index: SessionIndex,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Bool {
+        guard services.cluster.routesByRules(services.connections[index].database),
+            first.byteCount < input.count
+        else { return true }
+        let second = FirstRead(input.extracting(first.byteCount...), of: index, services)
+        return second.flatMap { replicas.shard(of: $0.slot) } == shard
+    }
+
+    /// Whether routing would do nothing with the session's permitted reads but forward them.
+    private static func onlyForwards(
+        for index: SessionIndex, _ subscribers: borrowing Subscribers,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        services.connections[index].muting.isIdle && services.connections[index].partial.isEmpty
+            && !services.isTurnSpent && services.cluster.standing == .serves
+            && !services.connections.mayBePaused && !services.isCutOff
+            && !subscribers.listens(index)
+            && !(services.connections.hasSpareClients
+                && services.connections[index].client?.isSpare == true)
+            && !subscribers.monitors.areThere && !services.executor.keySampler.isActive
+    }
+}

@@ -1,0 +1,102 @@
+import Expectations
+import NodeProtocol
+import Primitives
+import RESP
+import Testing
+
+@testable import Node
+@testable import Sessions
+
+/// Node 0 leads. Node 3 has no replica, and batches reads at any load.
+@Suite struct ReadBatchTests {
+    private let rig: ClusterRig
+    private let writer: ClusterRig.Client
+    private let readers: [ClusterRig.Client]
+    private let get = ["GET", "k"]
+
+    init() throws {
+        let rig = try ClusterRig(count: 4, spareCount: 1) { $1.batchingLoad = (0, 1) }
+        (self.rig, writer) = (rig, rig.connect(0, .plain))
+        readers = (0..<3).map { _ in rig.connect(3, .plain) }
+    }
+
+    /// Each reader sends `commands` in one turn, after a new value has been written. Many rounds reach every replica.
+    private func read(_ commands: [[String]], rounds: Int = 30, expecting: (String) -> String) {
+        for round in 0..<rounds {
+            let value = "\(100 + round)"
+            expect(rig.run([["SET", "k", value]], on: writer), equals: "+OK\r\n")
+            for reader in readers { rig.receive(commands, on: reader) }
+            rig.advance(milliseconds: 40)
+            for reader in readers {
+                expect(rig.take(reader), equals: expecting("$3\r\n\(value)\r\n"))
+            }
+        }
+    }
+
+    @Test(arguments: [1, 43, 2 * ReadBatch.countLimit + 1])
+    func followersServePipelines(depth: Int) {
+        rig.link()
+        read(Array(repeating: get, count: depth)) { String(repeating: $0, count: depth) }
+        let served = rig.counters(1).followerReads + rig.counters(2).followerReads
+        expect(served > 0)
+        expect(rig.counters(3).delegatedReads, equals: served)
+    }
+
+    @Test func followersServeReadsOfSeveralKeys() {
+        rig.link()
+        read([["MGET", "k", "none"], get]) { "*2\r\n" + $0 + "$-1\r\n" + $0 }
+        expect(rig.counters(3).delegatedReads > 0)
+    }
+
+    @Test func aReplyThatIsTooLongComesFromTheLeader() {
+        rig.link()
+        let long = String(repeating: "x", count: ReadBatch.replyByteLimit)
+        expect(rig.run([["SET", "long", long]], on: writer), equals: "+OK\r\n")
+        read([get, ["GET", "long"], get]) { $0 + "$\(long.count)\r\n\(long)\r\n" + $0 }
+        expect(rig.counters(3).delegatedReads > 0)
+    }
+
+    @Test func silentFollowersCostNoReply() {
+        rig.link()
+        read([get]) { $0 }
+        let before = rig.counters(3).delegatedReads
+        rig.deliversBulk = { from, to in from != 3 || to == 0 }
+        read([get]) { $0 }
+        expect(rig.counters(3).delegatedReads, equals: before)
+        rig.deliversBulk = { _, _ in true }
+        rig.advance(milliseconds: 2000)
+        read([get]) { $0 }
+        expect(rig.counters(3).delegatedReads > before)
+    }
+
+    @Test func olderFollowersGetNoBatch() {
+        rig.link(applyLevel: ApplyLevel.followerBatches - 1)
+        read([get]) { $0 }
+        expect(rig.counters(1).readIndexRequests + rig.counters(2).readIndexRequests, equals: 0)
+        expect(rig.counters(3).delegatedReads, equals: 0)
+    }
+}
+
+@Suite struct ReadBatchFormatTests {
+    @Test func batchesForLeadersKeepTheFormatOfVersion15() {
+        let header = ReadBatch.Options(version: .three, touchesKeys: false).header(number: 5)
+        expect(header, equals: [5, 0, 0, 0, 0, 0, 0, 128, 131])
+        expect(ReadBatch.refusal(ofOldFormat: header.span) == nil)
+    }
+
+    @Test func batchesForFollowers() throws {
+        var options = ReadBatch.Options(version: .two, touchesKeys: true)
+        (options.database, options.isOfOneClient) = (.whole(3), true)
+        options.staleness = ReadBatch.Staleness(boundMilliseconds: 200, ageNanoseconds: 7000)
+        let header = options.header(number: 5)
+        expect(header, equals: [5, 0, 0, 0, 0, 0, 0, 128, 58, 4, 200, 0, 0, 0, 7, 0, 0, 0])
+        let decoded = try ReadBatch(decoding: header, in: 0..<header.count)
+        expect(decoded.options == options)
+    }
+
+    @Test func theOldFormatForFollowersIsRefused() {
+        let probe: [UInt8] = [5, 0, 0, 0, 0, 0, 0, 0, 1, 2]
+        let refusal = ReadBatch.refusal(ofOldFormat: probe.span)
+        expect(refusal == [5] + [UInt8](repeating: 0, count: 16))
+    }
+}
