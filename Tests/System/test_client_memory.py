@@ -16,6 +16,7 @@ import pytest
 from harness import Closed, request, wait_until
 from messages import Client, connect
 from pipelines import leader_of
+from test_cluster_check import check
 
 MIB = 1 << 20
 # A small entry cache keeps replicated requests out of the measured growth.
@@ -378,6 +379,8 @@ def test_the_status_reports_refused_clients(single, connect_to_full):
         return "too-many-clients" in str(problems)
 
     wait_until(is_reported, 5, "the status has the problem")
+    # A leak must not block a rolling restart.
+    wait_until(lambda: is_reported() and check(single[0]).returncode == 0, 5, "the cluster check passes")
 
 
 def test_a_spare_connection_runs_nothing_else(single, connect_to_full):

@@ -451,7 +451,7 @@ package struct SimulationPlan: Sendable {
         let drift = driftPartsPerMillion.map(abs).max() ?? 0
         var bound = ExpiryBound(partsPerMillion: 5_000 + 2 * drift, slackMilliseconds: 10)
         bound.mayPostponeRecurrences = memory != nil
-        // 20 ms and a round trip (docs/guarantees.md). A calm run has equal clocks.
+        // 20 ms and a round trip (docs/reference/limits.md). A calm run has equal clocks.
         if hasSpreadKeys, !isCalm { bound.transferMilliseconds = 40 }
         return bound
     }
