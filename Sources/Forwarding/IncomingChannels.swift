@@ -120,6 +120,12 @@ package struct IncomingChannels: ~Copyable {
         origins[origin] = ForwardOrigin(incarnation: incarnation)
     }
 
+    /// False once another process has taken the sender's place. A reply would then reach that one, or spoil its frame.
+    package func isCurrent(_ address: ChannelAddress) -> Bool {
+        origins.index(of: address.origin).map { origins[valueAt: $0].incarnation }
+            == address.incarnation
+    }
+
     /// Takes a part of a channel's next request.
     package mutating func receive(
         part: Span<UInt8>, of key: ChannelKey, from origin: ForwardOrigin.Key, now: Moment,

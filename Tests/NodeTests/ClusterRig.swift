@@ -198,7 +198,7 @@ final class ClusterRig {
     }
 
     /// Lets the nodes forward requests of standalone clients to each other, and use what they all know.
-    func link(applyLevel: UInt16 = ApplyLevel.newest) {
+    func link(applyLevel: UInt16 = ApplyLevel.newest, setsLevels: Bool = true) {
         for node in machines.indices {
             for other in machines.indices where other != node {
                 for box in machines[node].boxes {
@@ -207,7 +207,7 @@ final class ClusterRig {
                 }
             }
         }
-        guard applyLevel > ApplyLevel.first else { return }
+        guard setsLevels, applyLevel > ApplyLevel.first else { return }
         propose(
             .setLevels(
                 machines.indices.map { NodeLevel(node: Self.nodeID($0), level: applyLevel) }))

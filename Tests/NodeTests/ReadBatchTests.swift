@@ -1,3 +1,4 @@
+import Consensus
 import Expectations
 import NodeProtocol
 import Primitives
@@ -33,7 +34,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 43, 2 * ReadBatch.countLimit + 1])
+    @Test(arguments: [1, 43, 4 * ReadBatch.countLimit + 1])
     func followersServePipelines(depth: Int) {
         rig.link()
         read(Array(repeating: get, count: depth)) { String(repeating: $0, count: depth) }
@@ -67,6 +68,31 @@ import Testing
         rig.advance(milliseconds: 2000)
         read([get]) { $0 }
         expect(rig.counters(3).delegatedReads > before)
+    }
+
+    @Test(arguments: [false, true])
+    func aWaitingBatchIsServedUnlessItsSenderHasRestarted(restarts: Bool) throws {
+        rig.link()
+        read([get]) { $0 }
+        var held: [RaftMessage] = []
+        rig.delivers = { _, _, message in
+            guard case .readIndexResponse = message.body else { return true }
+            held.append(message)
+            return false
+        }
+        for _ in 0..<10 where held.isEmpty { _ = rig.run([get], on: readers[0]) }
+        let response = try require(held.first)
+        if restarts {
+            rig.crash(3)
+            rig.unlink(3)
+            try rig.start(3)
+            rig.link(setsLevels: false)
+            rig.settle()
+        }
+        let before = rig.counters(1).followerReads + rig.counters(2).followerReads
+        rig.deliver(response)
+        let served = rig.counters(1).followerReads + rig.counters(2).followerReads - before
+        expect(served, equals: restarts ? 0 : 1)
     }
 
     @Test func olderFollowersGetNoBatch() {

@@ -223,7 +223,8 @@ extension LoopCore {
     private mutating func routeReads(
         in bytes: Span<UInt8>, of index: SessionIndex, after arrival: Arrival?, now: Moment
     ) -> Int {
-        let tracksWrites = services.connections.mayReadStale && services.connections[index].hasSocket
+        let tracksWrites =
+            services.connections.mayReadStale && services.connections[index].hasSocket
         let bound = tracksWrites ? staleReads.bound(of: index, services) : 0
         let knowsUsers = if case .current = access.knowledge { true } else { false }
         var (used, mayBeStale) = (0, true)
@@ -231,7 +232,8 @@ extension LoopCore {
             let (rest, arrival) = (bytes.extracting(droppingFirst: used), used == 0 ? arrival : nil)
             let isSuspended: Bool
             switch ReadRoute(
-                of: rest, from: index, bound: mayBeStale ? bound : 0, mayBatch: knowsUsers, now: now,
+                of: rest, from: index, bound: mayBeStale ? bound : 0, mayBatch: knowsUsers,
+                now: now,
                 followerReads, &staleReads, &batcher, replicas, subscribers, &services)
             {
             case .leaders: isSuspended = false

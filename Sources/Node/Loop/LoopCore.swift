@@ -262,7 +262,9 @@ package struct LoopCore: ~Copyable {
     /// Executes the input that has waited for read indexes, and then applies the entries that were held back for it.
     private mutating func serveFollowerReads(now: Moment) {
         takeReplicaEvents(now: now)
-        while let (index, byteCount) = followerReads.resumeNext(now: now, &replicas, &services) {
+        while let (index, byteCount) = followerReads.resumeNext(
+            now: now, incoming, &replicas, &services)
+        {
             let hasLaterInput = byteCount < services.connections[index].input.count
             useInput(of: index, byteLimit: byteCount, now: now)
             followerReads.finish(&services)

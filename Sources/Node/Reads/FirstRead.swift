@@ -63,10 +63,13 @@ struct FirstRead {
     private static func row(
         of request: borrowing Request, _ hints: RequestHints, _ services: borrowing LoopServices
     ) -> Int? {
-        if hints.path.isSimple || hints.row < 0 { return hints.path == .read ? Int(hints.row) : nil }
+        if hints.path.isSimple || hints.row < 0 {
+            return hints.path == .read ? Int(hints.row) : nil
+        }
         guard request.count > 1,
             let row = services.executor.table.rows[Int(hints.row)].subcommands.isEmpty
-                ? Int(hints.row) : services.executor.table.subcommand(request[1], of: Int(hints.row)),
+                ? Int(hints.row)
+                : services.executor.table.subcommand(request[1], of: Int(hints.row)),
             services.executor.table.rows[row].isPlainRead,
             services.executor.table.rows[row].acceptsCount(request.count)
         else { return nil }
@@ -89,7 +92,8 @@ struct FirstRead {
         var hints = RequestHints()
         services.executor.classify(
             request, byteLimit: services.settings.limits.writeByteCount, &hints)
-        if hints.path.isSimple, services.cluster.routesByRules(services.connections[index].database) {
+        if hints.path.isSimple, services.cluster.routesByRules(services.connections[index].database)
+        {
             hints.slot = services.cluster.slot(byRules: request[1])
         }
         return (byteCount, hints)

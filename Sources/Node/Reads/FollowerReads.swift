@@ -1,6 +1,7 @@
 import Commands
 import Consensus
 import DequeModule
+import Forwarding
 import Keyspace
 import NodeProtocol
 import Primitives
@@ -158,7 +159,8 @@ struct FollowerReads: ~Copyable {
 
     /// Ends the wait of the next session. The caller executes `byteCount` bytes of its input, and then calls ``finish(_:)``.
     mutating func resumeNext(
-        now: Moment, _ replicas: inout Replicas, _ services: inout LoopServices
+        now: Moment, _ incoming: borrowing IncomingChannels, _ replicas: inout Replicas,
+        _ services: inout LoopServices
     ) -> (session: SessionIndex, byteCount: Int)? {
         for shard in active {
             if hasFailed(shard, now: now, replicas, services) {
@@ -166,7 +168,7 @@ struct FollowerReads: ~Copyable {
             }
             while let waiter = followers[shard].queue.takeFailed() {
                 guard let waiter else {
-                    followers[shard].batches.removeFirst().refuse(&services)
+                    takeBatch(of: shard, incoming)?.refuse(&services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -177,8 +179,8 @@ struct FollowerReads: ~Copyable {
                 let waiter = followers[shard].queue.takeCovered()
             {
                 guard let waiter else {
-                    let batch = followers[shard].batches.removeFirst()
-                    batch.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
+                    let batch = takeBatch(of: shard, incoming)
+                    batch?.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -197,6 +199,15 @@ struct FollowerReads: ~Copyable {
             replicas.shards[shard].applyLimit = followers[shard].queue.readIndex?.index
         }
         return nil
+    }
+
+    /// `nil` if its sender has restarted meanwhile.
+    @inline(never)
+    private mutating func takeBatch(of shard: ShardIndex, _ incoming: borrowing IncomingChannels)
+        -> IncomingBatch?
+    {
+        let batch = followers[shard].batches.removeFirst()
+        return incoming.isCurrent(batch.sender) ? batch : nil
     }
 
     /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``revoke()``.

@@ -8,7 +8,7 @@ import Sessions
 import ShardState
 import Topology
 
-/// A ``ReadBatch`` on the event loop that serves it. It is answered exactly once. The sender forwards the reads that get no reply.
+/// A ``ReadBatch`` on the event loop that serves it. It is answered at most once. The sender forwards the reads that get no reply.
 struct IncomingBatch {
     /// A follower whose state is current enough, and its leader's clock.
     typealias Follower = (shard: ShardIndex, clock: Int64)
@@ -95,7 +95,11 @@ struct IncomingBatch {
             {
                 guard services.connections.writer.buffer.count <= ReadBatch.replyByteLimit else {
                     services.connections.writer.dropReply()
-                    break
+                    // One client's long value must not end the batch for the others.
+                    let count = services.connections.writer.buffer.count
+                    if batch.options.isOfOneClient || count > ReadBatch.replyByteLimit / 2 { break }
+                    ends.append(UInt32(count))
+                    continue
                 }
                 if follower == nil {
                     services.statistics.leaseReads += 1

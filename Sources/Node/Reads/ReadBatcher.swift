@@ -52,6 +52,8 @@ struct ReadBatcher: ~Copyable {
     }
 
     private static var inputByteLimit: Int { 32 << 10 }
+    /// Bounds the replies that one client gets from a follower at once, to about 1 MiB.
+    private static var followerReadLimit: Int { 4 * ReadBatch.countLimit }
     /// A batch's number is its round's, followed by so many bits for its position.
     private static var positionBitCount: UInt64 { 20 }
 
@@ -129,7 +131,9 @@ struct ReadBatcher: ~Copyable {
             version: services.connections[index].version,
             touchesKeys: services.connections[index].touchesKeys)
         if follower != nil {
-            (options.database, options.staleness) = (services.connections[index].database, staleness)
+            (options.database, options.staleness) = (
+                services.connections[index].database, staleness
+            )
             options.isOfOneClient =
                 !areBrief || staleness != nil || services.executor.calls.timesEach
         }
@@ -188,7 +192,7 @@ struct ReadBatcher: ~Copyable {
         }
         var (used, row, areBrief, isLocal) = (0, 0, true, true)
         reads.removeAll(keepingCapacity: true)
-        while used < bytes.count {
+        while used < bytes.count, follower == nil || reads.count < Self.followerReadLimit {
             let rest = bytes.extracting(droppingFirst: used)
             if ahead.isUsedUp {
                 ahead.removeAll()

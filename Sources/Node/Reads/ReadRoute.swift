@@ -33,7 +33,8 @@ enum ReadRoute {
             let first = FirstRead(keeping: input, of: index, &services)
         else { return }
         let staleness =
-            bound > 0 ? StaleReads.staleness(of: index, bound: bound, now: now.boot, &services) : nil
+            bound > 0
+            ? StaleReads.staleness(of: index, bound: bound, now: now.boot, &services) : nil
         let follower = followerReads.follower(of: first.slot, replicas)
         if let follower, let staleness,
             staleReads.isFresh(follower, for: staleness, now: now.boot, replicas, services)
@@ -43,7 +44,9 @@ enum ReadRoute {
             self = .staleFollower(follower, byteCount: byteCount)
             return
         }
-        if let follower, Self.stays(on: follower, input, after: first, of: index, replicas, services) {
+        if let follower,
+            Self.stays(on: follower, input, after: first, of: index, replicas, services)
+        {
             self = .follower(follower)
         } else if mayBatch, Self.onlyForwards(for: index, subscribers, services) {
             self = batcher.route(
