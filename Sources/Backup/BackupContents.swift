@@ -112,7 +112,7 @@ enum BackupContents {
     ) throws(BackupFailure) -> BackupSummary {
         var reader = BackupReader()
         func next() throws(BackupFailure) -> BackupPart? { try reader.next(input.read) }
-        guard case .header(let header)? = try next() else { throw .damaged("it has no header") }
+        guard case .header(let header)? = try next() else { throw .corrupt("it has no header") }
         begin(header)
         var summary = BackupSummary(header: header)
         var streams = ShardedStreams()
@@ -136,7 +136,7 @@ enum BackupContents {
                 if let scripts = shard?.scripts.take() { summary.add(scripts) }
                 continue
             }
-            throw .damaged("its parts are out of order before byte \(reader.offset)")
+            throw .corrupt("its parts are out of order before byte \(reader.offset)")
         }
         (summary.incompleteStreams, summary.leftoverPartitionCount) = streams.compare()
         return summary
@@ -170,13 +170,13 @@ struct ShardReader {
         while let block = try next() {
             if block.isEmpty {
                 guard databases.values.allSatisfy(\.isComplete) else {
-                    throw damaged("end of a database")
+                    throw corrupt("end of a database")
                 }
             } else if isBehindFirstBlock {
                 // A restored stream reports the events that were still on their way as a gap.
                 if blocks.pending[block.lowerBound] == CaptureOutbox.blockMark { continue }
                 guard let database = DatabaseID(rawValue: blocks.pending[block.lowerBound]) else {
-                    throw damaged("database")
+                    throw corrupt("database")
                 }
                 for piece in try pieces(of: database, in: block.dropFirst())
                 where !StagingKey.matches(piece.key.span) {
@@ -185,8 +185,8 @@ struct ShardReader {
             } else {
                 guard
                     let found = try? ShardHead.scripts(
-                        in: blocks.pending, at: block, level: blocks.level)
-                else { throw damaged("first block") }
+                        in: blocks.pending, at: block, featureVersion: blocks.featureVersion)
+                else { throw corrupt("first block") }
                 scripts = found
             }
             isBehindFirstBlock = true
@@ -197,7 +197,7 @@ struct ShardReader {
         do throws(DecodingFailure) {
             return try blocks.next()
         } catch {
-            throw damaged(error.what)
+            throw corrupt(error.what)
         }
     }
 
@@ -208,11 +208,11 @@ struct ShardReader {
             return try databases[database, default: SnapshotPieces(extending: ttlExtension)].take(
                 blocks.pending, in: range)
         } catch {
-            throw damaged(error.what)
+            throw corrupt(error.what)
         }
     }
 
-    private func damaged(_ what: String) -> BackupFailure {
-        .damaged("no readable \(what) in shard \(shard.group)")
+    private func corrupt(_ what: String) -> BackupFailure {
+        .corrupt("no readable \(what) in shard \(shard.group)")
     }
 }

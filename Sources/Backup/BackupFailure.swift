@@ -5,7 +5,7 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
     /// A file can't be written or read.
     case file(String)
     /// The file isn't a whole backup.
-    case damaged(String)
+    case corrupt(String)
     /// The file is no whole RDB file, or has what can't be passed over.
     case badImport(String)
     /// The data directories can't supply the requested state.
@@ -20,7 +20,7 @@ package enum BackupFailure: Error, Equatable, Sendable, CustomStringConvertible 
         case .unavailable(let text), .file(let text), .badImport(let text), .refused(let text),
             .sourceLost(let text), .badHistory(let text):
             text
-        case .damaged(let text): "the backup can't be used: \(text)"
+        case .corrupt(let text): "the backup can't be used: \(text)"
         }
     }
 }

@@ -167,47 +167,47 @@ package struct BackupReader: Sendable {
     ///
     /// - Parameter read: Reads so many bytes at an offset of the file; fewer at its end.
     /// - Returns: The part; `nil` behind the last one.
-    /// - Throws: ``BackupFailure/damaged(_:)`` when the file isn't what was written, or whatever `read` throws.
+    /// - Throws: ``BackupFailure/corrupt(_:)`` when the file isn't what was written, or whatever `read` throws.
     package mutating func next(
         _ read: (_ byteCount: Int, _ offset: Int) throws(BackupFailure) -> [UInt8]
     ) throws(BackupFailure) -> BackupPart? {
         if offset == 0 {
             let magic = try read(BackupPart.magic.count, 0)
             guard !magic.starts(with: "REDIS".utf8), !magic.starts(with: "VALKEY".utf8) else {
-                throw .damaged("it is an RDB file of Redis or Valkey: use 'martlet import'")
+                throw .corrupt("it is an RDB file of Redis or Valkey: use 'martlet import'")
             }
             guard magic == BackupPart.magic else {
-                throw .damaged("it is not a backup, or was written by a later version of Martlet")
+                throw .corrupt("it is not a backup, or was written by a later version of Martlet")
             }
             offset = BackupPart.magic.count
             checksum = crc32c(BackupPart.magic.span)
         }
         let head = try read(BackupPart.headByteCount, offset)
         if hasEnded {
-            guard head.isEmpty else { throw .damaged("it has trailing data") }
+            guard head.isEmpty else { throw .corrupt("it has trailing data") }
             return nil
         }
         guard head.count == BackupPart.headByteCount else { throw .cutOff }
         let byteCount = Int(head[1]) | Int(head[2]) << 8 | Int(head[3]) << 16 | Int(head[4]) << 24
-        guard byteCount <= BackupPart.byteLimit else { throw .damaged("at byte \(offset)") }
+        guard byteCount <= BackupPart.byteLimit else { throw .corrupt("at byte \(offset)") }
         let body = try read(byteCount, offset + head.count)
         guard body.count == byteCount else { throw .cutOff }
         checksum = crc32c(
             body.span, continuing: crc32c(head.span.extracting(..<5), continuing: checksum))
         var expected: [UInt8] = []
         expected.append(littleEndian: checksum)
-        guard head[5...].elementsEqual(expected) else { throw .damaged("at byte \(offset)") }
+        guard head[5...].elementsEqual(expected) else { throw .corrupt("at byte \(offset)") }
         do throws(DecodingFailure) {
             let part = try BackupPart(kind: head[0], body: body)
             offset += head.count + byteCount
             if case .end = part { hasEnded = true }
             return part
         } catch {
-            throw .damaged("no readable \(error.what) in the part at byte \(offset)")
+            throw .corrupt("no readable \(error.what) in the part at byte \(offset)")
         }
     }
 }
 
 extension BackupFailure {
-    static let cutOff = BackupFailure.damaged("it is truncated")
+    static let cutOff = BackupFailure.corrupt("it is truncated")
 }

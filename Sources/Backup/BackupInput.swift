@@ -37,7 +37,7 @@ package final class BackupInput {
         precondition(
             offset == receivedByteCount, "byte \(offset) of a pipe at \(receivedByteCount)")
         let bytes = try Self.receive(byteCount, from: pipe)
-        guard offset > 0 || !bytes.isEmpty else { throw .damaged("the input is empty") }
+        guard offset > 0 || !bytes.isEmpty else { throw .corrupt("the input is empty") }
         do throws(SystemError) {
             try file?.write(bytes, at: offset)
         } catch {

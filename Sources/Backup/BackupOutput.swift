@@ -29,16 +29,16 @@ struct BackupOutput: ~Copyable {
 
     /// Writes to standard output.
     ///
-    /// - Parameter folder: Where what may still change is kept. With `nil`, nothing can be rewritten.
+    /// - Parameter directory: Where what may still change is kept. With `nil`, nothing can be rewritten.
     /// - Throws: ``BackupFailure/file(_:)``.
-    init(streamingBy folder: String?) throws(BackupFailure) {
-        if let folder { file = try Self.temporaryFile(in: folder) }
-        isDirect = folder == nil
+    init(streamingBy directory: String?) throws(BackupFailure) {
+        if let directory { file = try Self.temporaryFile(in: directory) }
+        isDirect = directory == nil
         isStream = true
     }
 
-    static func temporaryFile(in folder: String) throws(BackupFailure) -> File {
-        let path = "\(folder)/martlet-backup-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
+    static func temporaryFile(in directory: String) throws(BackupFailure) -> File {
+        let path = "\(directory)/martlet-backup-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
         do throws(SystemError) {
             let file = try File(path, O_RDWR | O_CREAT | O_EXCL)
             // It goes away with the process, however that ends.
@@ -46,7 +46,7 @@ struct BackupOutput: ~Copyable {
             return file
         } catch {
             throw .file(
-                "no temporary file can be created in \(folder): \(error.reason). Set TMPDIR to a writable directory"
+                "no temporary file can be created in \(directory): \(error.reason). Set TMPDIR to a writable directory"
             )
         }
     }

@@ -65,19 +65,19 @@ package final class BackupTaker {
     ///
     /// - Parameters:
     ///   - access: The cluster.
-    ///   - folder: Where such a file may be. With `nil`, the loss of that node fails the backup.
+    ///   - directory: Where such a file may be. With `nil`, the loss of that node fails the backup.
     ///   - version: This program's.
     ///   - report: Called after each part.
     /// - Returns: What was written.
     /// - Throws: ``BackupFailure``; what was written has no end then, and `restore` refuses it.
     package static func stream(
-        _ access: ClusterAccess, folder: String?, version: String,
+        _ access: ClusterAccess, directory: String?, version: String,
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> BackupProgress {
         let caller = try ClusterCaller(access)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
-        let taker = BackupTaker(caller, try BackupOutput(streamingBy: folder), report: report)
+        let taker = BackupTaker(caller, try BackupOutput(streamingBy: directory), report: report)
         try taker.take(facts, version: version)
         return taker.progress
     }

@@ -385,7 +385,7 @@ final class ClusterCaller: ShardSource {
             [Array("LTRIM".utf8), key, Array("0".utf8), Array("-1".utf8)],
             slot: SlotID(key: key.span), orDone: "WRONGTYPE",
             about:
-                "\(subject) has lists, sets or sorted sets, which need feature version \(ApplyLevel.collections)"
+                "\(subject) has lists, sets or sorted sets, which need feature version \(FeatureVersion.collections)"
         )
         try waitForAll()
     }
@@ -397,7 +397,7 @@ final class ClusterCaller: ShardSource {
             [Array("JSON.DEL".utf8), key, Array("$[:0]".utf8)], slot: SlotID(key: key.span),
             orDone: "WRONGTYPE",
             about:
-                "\(subject) has JSON documents or search indexes, which need feature version \(ApplyLevel.json)"
+                "\(subject) has JSON documents or search indexes, which need feature version \(FeatureVersion.json)"
         )
         try waitForAll()
     }

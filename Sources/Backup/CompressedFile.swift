@@ -9,7 +9,7 @@ enum CompressedFile {
     static func begins(_ bytes: [UInt8]) -> Bool { bytes.starts(with: "VCS".utf8) }
 
     /// Decompresses it into a temporary file, because an import reads its file several times.
-    static func expand(_ file: borrowing File, named name: String, in folder: String)
+    static func expand(_ file: borrowing File, named name: String, in directory: String)
         throws(BackupFailure) -> File
     {
         func read(_ count: Int, at offset: Int) throws(BackupFailure) -> [UInt8] {
@@ -27,7 +27,7 @@ enum CompressedFile {
             throw .file(
                 "\(name) is compressed, and needs the library \(codec.rawValue): install it")
         }
-        let expanded = try BackupOutput.temporaryFile(in: folder)
+        let expanded = try BackupOutput.temporaryFile(in: directory)
         var output = [UInt8](repeating: 0, count: chunkByteCount)
         var (input, start, readCount, writtenCount) = ([UInt8](), 0, envelopeByteCount, 0)
         while true {
@@ -42,7 +42,7 @@ enum CompressedFile {
                 try expanded.write(output.span.extracting(first: step.madeCount), at: writtenCount)
             } catch {
                 throw .file(
-                    "\(name) can't be decompressed in \(folder): \(error.reason). Set TMPDIR to a directory with enough space"
+                    "\(name) can't be decompressed in \(directory): \(error.reason). Set TMPDIR to a directory with enough space"
                 )
             }
             if step.isComplete { return expanded }

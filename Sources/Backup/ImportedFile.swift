@@ -117,8 +117,8 @@ final class ImportedFile {
         byteCount = contents.count
     }
 
-    /// A compressed file is expanded in `folder`.
-    init(_ path: String, chunkByteCount: Int = 1 << 20, spoolingIn folder: String = "/var/tmp")
+    /// A compressed file is expanded in `directory`.
+    init(_ path: String, chunkByteCount: Int = 1 << 20, spoolingIn directory: String = "/var/tmp")
         throws(BackupFailure)
     {
         try AppendOnlyFiles.check(path)
@@ -135,7 +135,7 @@ final class ImportedFile {
             throw .badImport("\(path) is a backup of Martlet: 'martlet restore' takes it")
         }
         if CompressedFile.begins(beginning) {
-            file = try CompressedFile.expand(file, named: path, in: folder)
+            file = try CompressedFile.expand(file, named: path, in: directory)
         }
         byteCount = try onDisk { () throws(SystemError) in try file.byteCount() }
         name = path

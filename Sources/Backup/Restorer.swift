@@ -225,14 +225,14 @@ package enum Restorer {
                 WritePipeline.beginning(for: .sharded) + [key] + words("1 x NX 0"), slot: slot)
             if case .error(let error) = reply, error.hasPrefix("ERR syntax") {
                 throw .unavailable(
-                    "nothing was restored: \(subject) needs feature version \(ApplyLevel.conditionalRestore). Finish upgrading the cluster first"
+                    "nothing was restored: \(subject) needs feature version \(FeatureVersion.conditionalRestore). Finish upgrading the cluster first"
                 )
             }
             return try caller.shardFacts(of: slot)
         }
     }
 
-    /// Before any key: a cluster of a lower level refuses them.
+    /// Before any key: a cluster of a lower feature version refuses them.
     private static func restoreScripts(
         of backup: BackupSummary, _ caller: ClusterCaller, replaces: Bool
     ) throws(BackupFailure) {

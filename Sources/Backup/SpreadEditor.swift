@@ -5,7 +5,7 @@ import Topology
 
 /// Starts, cancels and follows changes of a cluster's ``SpreadRules``. The cluster moves the keys itself, so a caller may end at any time.
 package struct SpreadEditor {
-    package enum Wish {
+    package enum Action {
         case list
         case change(adding: [String], removing: [String])
         case cancel
@@ -38,7 +38,8 @@ package struct SpreadEditor {
     ///
     /// - Returns: `nil` if the whole database is sharded.
     package static func run(
-        _ access: ClusterAccess, _ wish: Wish, warn: (String) -> Void, report: ((Status) -> Void)?
+        _ access: ClusterAccess, _ action: Action, warn: (String) -> Void,
+        report: ((Status) -> Void)?
     )
         throws(BackupFailure) -> Status?
     {
@@ -48,14 +49,14 @@ package struct SpreadEditor {
             return nil
         }
         let editor = SpreadEditor(caller)
-        if case .list = wish { return try editor.status() }
+        if case .list = action { return try editor.status() }
         try editor.catchUp()
-        if try editor.mayExceedQuota(with: try editor.goal(of: wish)) {
+        if try editor.mayExceedQuota(with: try editor.goal(of: action)) {
             warn(
                 "database 0 has an evicting quota in maxmemory-databases, so keys that exceed their new shard's part of it "
                     + "will be evicted. To keep them all, raise or remove the quota")
         }
-        return try editor.follow(try editor.begin(wish), report: report)
+        return try editor.follow(try editor.begin(action), report: report)
     }
 
     func change(adding: [String]) throws(BackupFailure) {
@@ -68,12 +69,12 @@ package struct SpreadEditor {
     }
 
     /// Starts a change that spreads no indexed key, and waits until the home shard has applied it.
-    private func begin(_ wish: Wish) throws(BackupFailure) -> SpreadRules {
+    private func begin(_ action: Action) throws(BackupFailure) -> SpreadRules {
         let added = try Self.change(
-            SpreadRules(), to: try goal(of: wish).filter { !rules.goal.contains($0) })
+            SpreadRules(), to: try goal(of: action).filter { !rules.goal.contains($0) })
         let former = rules.goal
         if let conflict = try conflict(with: added) { throw conflict }
-        let started = try start(wish)
+        let started = try start(action)
         try wait { () throws(BackupFailure) in try status().rules.version >= started.version }
         // From now on the home shard refuses such an index, but one may have been created since the first check.
         guard let conflict = try conflict(with: added) else { return started }
@@ -112,9 +113,9 @@ package struct SpreadEditor {
         return nil
     }
 
-    /// Stores the first version that has the wish as its goal. It competes with the versions of a running move.
-    private func start(_ wish: Wish) throws(BackupFailure) -> SpreadRules {
-        let goal = try goal(of: wish)
+    /// Stores the first version that has the request as its goal. It competes with the versions of a running move.
+    private func start(_ action: Action) throws(BackupFailure) -> SpreadRules {
+        let goal = try goal(of: action)
         let before = rules
         try wait { () throws(BackupFailure) in
             guard rules.goal != goal else { return true }
@@ -130,8 +131,8 @@ package struct SpreadEditor {
         return rules
     }
 
-    private func goal(of wish: Wish) throws(BackupFailure) -> [String] {
-        guard case .change(let adding, let removing) = wish else {
+    private func goal(of action: Action) throws(BackupFailure) -> [String] {
+        guard case .change(let adding, let removing) = action else {
             guard rules.isChanging else {
                 throw .refused("no keys are moving, so there is nothing to cancel")
             }

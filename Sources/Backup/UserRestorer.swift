@@ -33,7 +33,7 @@ package enum UserRestorer {
         for (key, value) in parameters.namedValues where key == BackupCommands.userParameter {
             guard let words = [UInt8](hexadecimalDigits: value.utf8)?.sizedWords,
                 let name = words.first.map(UserName.init)
-            else { throw .damaged("in a user") }
+            else { throw .corrupt("in a user") }
             if name == .standard || own?.utf8.elementsEqual(name.bytes) == true {
                 let rules = words.dropFirst().filter { $0.first != UInt8(ascii: "#") }
                     .map { String(decoding: $0, as: UTF8.self) }

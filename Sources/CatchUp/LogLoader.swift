@@ -4,9 +4,9 @@ import Primitives
 import ShardState
 
 extension PayloadDeferral {
-    /// The directory's log is small and read at once. Splits tell which replica a child comes from.
+    /// The metadata group's log is small and read at once. Splits tell which replica a child comes from.
     package static let ofShards = PayloadDeferral(
-        appliesTo: { $0 != .directory }, isInspected: { EntryPayload.split(by: $0) != nil })
+        appliesTo: { $0 != .metadata }, isInspected: { EntryPayload.split(by: $0) != nil })
 }
 
 /// Reads the payloads that recovery has left on disk: just ahead of their application, and for followers that lack them.

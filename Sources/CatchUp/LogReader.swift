@@ -21,7 +21,7 @@ package struct LogReader: Sendable {
         case entries([LogEntry])
         /// The segment was released during the read. Raft asks again.
         case outdated
-        case damaged(LogPage)
+        case corrupt(LogPage)
     }
 
     private static let concurrentReadCount = 4
@@ -43,10 +43,10 @@ package struct LogReader: Sendable {
     }
 
     /// The next read that may begin.
-    package mutating func nextRead(in journal: borrowing Journal) -> SegmentRange? {
+    package mutating func nextRead(in wal: borrowing WriteAheadLog) -> SegmentRange? {
         while reading.count < Self.concurrentReadCount, let need = waiting.popFirst() {
             let first = need.indexes.lowerBound
-            guard var page = journal.page(of: need.group, holding: first) else { continue }
+            guard var page = wal.page(of: need.group, holding: first) else { continue }
             (page.first, page.last) = (first, min(page.last, need.indexes.upperBound))
             reading.append((need, page))
             return page.range
@@ -55,14 +55,14 @@ package struct LogReader: Sendable {
     }
 
     /// Ends the oldest read.
-    package mutating func finishRead(_ bytes: [UInt8]?, in journal: borrowing Journal) -> (
+    package mutating func finishRead(_ bytes: [UInt8]?, in wal: borrowing WriteAheadLog) -> (
         Need, Outcome
     ) {
         let (need, page) = reading.removeFirst()
         if let bytes, let entries = page.entries(of: need.group, in: bytes) {
             return (need, .entries(entries))
         }
-        let segment = journal.page(of: need.group, holding: page.first)?.range.segment
-        return (need, segment == page.range.segment ? .damaged(page) : .outdated)
+        let segment = wal.page(of: need.group, holding: page.first)?.range.segment
+        return (need, segment == page.range.segment ? .corrupt(page) : .outdated)
     }
 }

@@ -37,7 +37,7 @@ package struct RetentionPlan {
             // Without an answer in this term, its log may end anywhere.
             let first = follower.state == .probe && follower.match == .zero ? .zero : next
             firstIndexes[group] = min(first, firstIndexes[group] ?? first)
-            if next < raft.firstIndex, follower.hindrance != .halted,
+            if next < raft.firstIndex, follower.impairment != .halted,
                 now.milliseconds(since: follower.lastHeard) < Self.absenceMilliseconds
             {
                 isCatchingUp = true
@@ -52,12 +52,12 @@ package struct RetentionPlan {
         snapshotByteCount += snapshot?.byteCount ?? 0
     }
 
-    package func retention(in journal: borrowing Journal) -> LogRetention {
+    package func retention(in wal: borrowing WriteAheadLog) -> LogRetention {
         var retention = LogRetention()
         retention.firstIndexes = firstIndexes
-        let least = Self.leastSegmentCount * journal.settings.segmentByteCount
+        let least = Self.leastSegmentCount * wal.settings.segmentByteCount
         var live = 0
-        for group in firstIndexes.keys { live += journal.logByteCount(of: group) }
+        for group in firstIndexes.keys { live += wal.logByteCount(of: group) }
         retention.byteCount =
             isCatchingUp
             ? max(least, snapshotByteCount) * Self.factorWhileCatchingUp

@@ -73,7 +73,8 @@ package struct SnapshotWriter {
             Job(group: group, metadata: metadata), SnapshotFileWriter(), 0
         )
         effects.append(.begin(group, metadata.index))
-        var bytes = file.header(index: metadata.index, level: machine.applyLevel)
+        var bytes = file.header(
+            index: metadata.index, featureVersion: machine.requiredFeatureVersion)
         bytes += file.block(
             machine.beginSnapshot(
                 missesChangedKeys: fault == .snapshotMissesChangedKey,

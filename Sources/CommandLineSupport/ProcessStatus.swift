@@ -5,7 +5,7 @@ package enum ProcessStatus: Int32, CaseIterable, Error {
     case badData = 65
     case unavailable = 69
     case internalError = 70
-    case folder = 73
+    case directory = 73
     case disk = 74
     case clonedIdentity = 76
     case settings = 78
@@ -20,7 +20,7 @@ package enum ProcessStatus: Int32, CaseIterable, Error {
         case .unavailable:
             "a port is in use, a node is unreachable, or the cluster isn't ready in time"
         case .internalError: "internal error, or a system resource is exhausted"
-        case .folder:
+        case .directory:
             "the data directory can't be created or written, or is locked by another process"
         case .disk: "a disk write failed"
         case .clonedIdentity: "another live node has the same identity"

@@ -39,7 +39,7 @@ extension RaftGroup {
         guard let plan = earlyElection, plan.term == term else { return }
         if role == .preCandidate {
             requestVotes(isTransfer: false, now: now, into: &effects)
-        } else if now.boot >= plan.campaignAt, hindrance == .none, !hasBacklog, !isAmnesiac,
+        } else if now.boot >= plan.campaignAt, impairment == .none, !hasBacklog, !isAmnesiac,
             !hasApplyBacklog || plan.hasLongerLog
         {
             earlyElection?.campaignAt = .distantFuture

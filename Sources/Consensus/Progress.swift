@@ -16,7 +16,7 @@ struct Progress: Sendable {
     private(set) var state = FollowerState.probe
     var lastHeard: Instant
     /// As the member last reported it.
-    var hindrance = Hindrance.none
+    var impairment = ReplicaImpairment.none
     var memoryLeft = Int.max
     var applyBacklog = ApplyBacklog()
     /// The member's event loop, if its last response offered to sleep.
@@ -123,7 +123,7 @@ package struct FollowerProgress: Equatable, Sendable {
     /// When its last message of this term came; the start of the leadership before that; the future while the group sleeps.
     package var lastHeard: Instant
     /// As the member last reported it.
-    package var hindrance: Hindrance
+    package var impairment: ReplicaImpairment
     /// Whether it needs long to apply what another replica has applied.
     package var hasApplyBacklog = false
     /// Whether it has acknowledged an entry of the leader's term. Until then it may hold committed entries that the voters have lost in

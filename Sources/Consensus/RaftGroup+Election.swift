@@ -26,8 +26,8 @@ extension RaftGroup {
     mutating func leavesElectionToOthers() -> Bool {
         // Once is enough to come second. All replicas may have a backlog, and clients are refused if no leader comes soon.
         let yieldsOnce = (hasBacklog || hasApplyBacklog) && postponedElectionCount == 0
-        guard hindrance != .none || yieldsOnce, !isSoleVoter else { return false }
-        if hindrance != .stalled, postponedElectionCount >= settings.postponedElectionLimit {
+        guard impairment != .none || yieldsOnce, !isSoleVoter else { return false }
+        if impairment != .stalled, postponedElectionCount >= settings.postponedElectionLimit {
             return false
         }
         postponedElectionCount += 1
@@ -243,7 +243,7 @@ extension RaftGroup {
 
     /// The leader asks this replica to take over (dissertation §3.10).
     mutating func receiveTimeoutNow(now: Moment, into effects: inout [RaftEffect]) {
-        guard role != .leader, configuration.hasVote(replica), !isAmnesiac, hindrance != .stalled,
+        guard role != .leader, configuration.hasVote(replica), !isAmnesiac, impairment != .stalled,
             !isLoading
         else { return }
         startElection(isTransfer: true, now: now, into: &effects)

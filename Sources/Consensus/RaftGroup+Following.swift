@@ -50,7 +50,7 @@ extension RaftGroup {
             notePeerApplied(message, now: now)
             if sleeps(after: heartbeat, in: message, into: &effects) { return }
             let body = RaftMessage.Body.heartbeatResponse(
-                round: heartbeat.round, matched: matchedIndex, hindrance: hindrance,
+                round: heartbeat.round, matched: matchedIndex, impairment: impairment,
                 memoryLeft: memoryLeft)
             var response = self.message(body, to: message.from, term: term)
             response.promiseMilliseconds = UInt16(
@@ -86,9 +86,9 @@ extension RaftGroup {
             receiveAccepted(match, session: session, from: sender, now: now, into: &effects)
         case .appendRejected(let rejection):
             receiveRejection(rejection, from: sender, now: now, into: &effects)
-        case .heartbeatResponse(let round, let matched, let hindrance, let memoryLeft):
+        case .heartbeatResponse(let round, let matched, let impairment, let memoryLeft):
             if let position = followerPosition(sender) {
-                followers[position].hindrance = hindrance
+                followers[position].impairment = impairment
                 followers[position].memoryLeft = memoryLeft
                 followers[position].sleepOffer = message.idleLoop
                 notePeerApplied(message, now: now)

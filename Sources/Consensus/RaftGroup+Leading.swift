@@ -264,7 +264,7 @@ extension RaftGroup {
             }
         }
         if let transfer, now.boot >= transfer.deadline { self.transfer = nil }
-        if isLeaseForfeited, transfer == nil, hindrance == .none, !isAmnesiac {
+        if isLeaseForfeited, transfer == nil, impairment == .none, !isAmnesiac {
             // The heir may still stand for election in this term. The next one has a lease again.
             return startElection(isTransfer: true, now: now, into: &effects)
         }

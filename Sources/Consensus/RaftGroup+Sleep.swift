@@ -35,7 +35,7 @@ extension RaftGroup {
     }
 
     /// ``idleLoop``, unless the replica itself has a reason to stay awake.
-    var sleepOffer: UInt8? { hindrance == .none && !isAmnesiac ? idleLoop : nil }
+    var sleepOffer: UInt8? { impairment == .none && !isAmnesiac ? idleLoop : nil }
 
     /// Whether every follower has applied the whole log and has offered to sleep.
     func maySleep(now: Moment) -> Bool {

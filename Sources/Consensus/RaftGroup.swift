@@ -113,7 +113,7 @@ package struct RaftGroup: Sendable {
     // Any role.
     /// What the host says of its disk. A hindered replica leaves elections to others, and tells its
     /// leader.
-    package var hindrance = Hindrance.none
+    package var impairment = ReplicaImpairment.none
     /// Whether the host has much to load or apply, for which this replica's clients would wait if it led. It then campaigns late.
     package var hasBacklog = false
     /// Whether that backlog is on disk and takes so long that the replica also declines leadership transfers.
@@ -225,7 +225,7 @@ package struct RaftGroup: Sendable {
                 member: follower.member, match: follower.match, next: follower.next,
                 isLearner: !configuration.hasVote(follower.member.replica), state: follower.state,
                 lastHeard: isAsleep ? .distantFuture : follower.lastHeard,
-                hindrance: follower.hindrance,
+                impairment: follower.impairment,
                 hasApplyBacklog: follower.applyBacklog.isLong,
                 hasCurrentTerm: follower.match >= readFloor)
         }

@@ -40,10 +40,10 @@ extension RaftMessage {
             bytes.append(littleEndian: heartbeat.commitIndex.rawValue)
             bytes.append(littleEndian: heartbeat.clock)
             bytes.append(littleEndian: heartbeat.round)
-        case .heartbeatResponse(let round, let matched, let hindrance, let memoryLeft):
+        case .heartbeatResponse(let round, let matched, let impairment, let memoryLeft):
             bytes.append(littleEndian: round)
             bytes.append(littleEndian: matched.rawValue)
-            bytes.append(hindrance.rawValue)
+            bytes.append(impairment.rawValue)
             bytes.append(littleEndian: UInt64(max(0, memoryLeft)))
         case .timeoutNow: break
         case .readIndexRequest(let number): bytes.append(littleEndian: number)
@@ -127,7 +127,7 @@ extension RaftMessage {
             let round = try reader.read(UInt64.self, "round")
             let matched = try reader.readIndex("matched index")
             return .heartbeatResponse(
-                round: round, matched: matched, hindrance: try Hindrance(reading: &reader),
+                round: round, matched: matched, impairment: try ReplicaImpairment(reading: &reader),
                 memoryLeft: Int(clamping: try reader.read(UInt64.self, "memory left")))
         case .timeoutNow: return .timeoutNow
         case .readIndexRequest:

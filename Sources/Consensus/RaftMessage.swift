@@ -39,7 +39,7 @@ package struct RaftMessage: Equatable, Sendable {
         /// is less than what the leader knows; an append then lets the follower commit again.
         /// `memoryLeft`: see ``RaftGroup/memoryLeft``.
         case heartbeatResponse(
-            round: UInt64, matched: LogIndex, hindrance: Hindrance, memoryLeft: Int)
+            round: UInt64, matched: LogIndex, impairment: ReplicaImpairment, memoryLeft: Int)
         /// The receiver should begin an election at once (dissertation §3.10).
         case timeoutNow
         /// A follower asks from which state it may serve the reads that it has. The host handles this and the response.

@@ -21,11 +21,11 @@ struct BootstrapRoster: Sendable {
         waitingSince.map { now.milliseconds(since: $0) >= Self.patienceMilliseconds } ?? false
     }
 
-    /// The commands that bring the metadata up to date with the reports; none below ``ApplyLevel/growth``.
-    func descriptions(missingFrom directory: DirectoryState) -> [DirectoryCommand] {
-        guard directory.level >= ApplyLevel.growth else { return [] }
+    /// The commands that bring the metadata up to date with the reports; none below ``FeatureVersion/growth``.
+    func descriptions(missingFrom metadata: ClusterMetadata) -> [MetadataCommand] {
+        guard metadata.featureVersion >= FeatureVersion.growth else { return [] }
         return reported.compactMap { node, labels in
-            directory.nodes[node].flatMap {
+            metadata.nodes[node].flatMap {
                 $0.labels == labels ? nil : .describeNode(node, labels)
             }
         }
@@ -38,33 +38,33 @@ struct BootstrapRoster: Sendable {
     /// - Parameters:
     ///   - seeds: The registered initial members.
     ///   - joining: Nodes that have contacted the leader lately, registered or not.
-    ///   - levels: The feature version that the leader shares with each node that it has a link to.
-    ///   - directory: As far as the leader has applied it.
+    ///   - featureVersions: The feature version that the leader shares with each node that it has a link to.
+    ///   - metadata: As far as the leader has applied it.
     ///   - now: The time.
     /// - Returns: The nodes with their labels; the default labels for a node that has reported none.
     mutating func holders(
-        seeds: [NodeID], joining: [NodeID], levels: SortedMap<NodeID, UInt16>,
-        directory: DirectoryState, now: Instant
+        seeds: [NodeID], joining: [NodeID], featureVersions: SortedMap<NodeID, UInt16>,
+        metadata: ClusterMetadata, now: Instant
     ) -> SortedMap<NodeID, NodeLabels>? {
         let since = waitingSince ?? now
         waitingSince = since
         let isPatient = !isOverdue(now: now)
         func isComplete(_ nodes: [NodeID]) -> Bool {
-            nodes.allSatisfy { isKnown($0, levels: levels, directory: directory) }
+            nodes.allSatisfy { isKnown($0, featureVersions: featureVersions, metadata: metadata) }
         }
         if isPatient, !isComplete(seeds) { return nil }
-        let ofSeeds = labels(of: seeds, directory)
-        guard Self.lacksZones(ofSeeds, replicationFactor: directory.replicationFactor) else {
+        let ofSeeds = labels(of: seeds, metadata)
+        guard Self.lacksZones(ofSeeds, replicationFactor: metadata.replicationFactor) else {
             return ofSeeds
         }
         if isPatient,
             now.milliseconds(since: since) < Self.graceMilliseconds
-                || !isComplete(joining + directory.nodes.keys)
+                || !isComplete(joining + metadata.nodes.keys)
         {
             return nil
         }
-        let others = directory.nodes.keys.filter { reported[$0]?.zone.isEmpty == false }
-        let ofAll = labels(of: seeds + others, directory)
+        let others = metadata.nodes.keys.filter { reported[$0]?.zone.isEmpty == false }
+        let ofAll = labels(of: seeds + others, metadata)
         let addsZones = [false, true].contains { withSpares in
             Self.spread(ofAll, withSpares: withSpares).zoneCount
                 > Self.spread(ofSeeds, withSpares: withSpares).zoneCount
@@ -74,23 +74,26 @@ struct BootstrapRoster: Sendable {
 
     /// Whether the metadata has all that it will learn about the node before the shards exist.
     private func isKnown(
-        _ node: NodeID, levels: SortedMap<NodeID, UInt16>, directory: DirectoryState
+        _ node: NodeID, featureVersions: SortedMap<NodeID, UInt16>, metadata: ClusterMetadata
     ) -> Bool {
-        guard let record = directory.nodes[node] else { return false }
+        guard let record = metadata.nodes[node] else { return false }
         if let labels = reported[node] {
-            return labels == record.labels || levels.values.contains { $0 < ApplyLevel.growth }
+            return labels == record.labels
+                || featureVersions.values.contains { $0 < FeatureVersion.growth }
         }
-        if let level = levels[node] { return level < ApplyLevel.bootstrapLabels }
+        if let featureVersion = featureVersions[node] {
+            return featureVersion < FeatureVersion.bootstrapLabels
+        }
         // An unreachable node delays only a cluster that uses labels.
         return reported.values.allSatisfy { $0 == NodeLabels() }
     }
 
     private func labels(
-        of nodes: [NodeID], _ directory: DirectoryState
+        of nodes: [NodeID], _ metadata: ClusterMetadata
     ) -> SortedMap<NodeID, NodeLabels> {
         var labels = SortedMap<NodeID, NodeLabels>()
         for node in nodes {
-            labels[node] = reported[node] ?? directory.nodes[node]?.labels ?? NodeLabels()
+            labels[node] = reported[node] ?? metadata.nodes[node]?.labels ?? NodeLabels()
         }
         return labels
     }

@@ -10,13 +10,13 @@ package struct ClusterStatus: Equatable, Sendable {
     /// `nil` until the node's membership of a cluster is durable.
     package var clusterID: ClusterID?
     package var name: String
-    /// The directory's, as applied by this node.
+    /// The metadata's, as applied by this node.
     package var epoch: UInt64
-    /// The ``ApplyLevel`` that the cluster has reached.
-    package var level: UInt16
+    /// The ``FeatureVersion`` that the cluster has reached.
+    package var featureVersion: UInt16
     /// Whether the shards exist.
     package var isFormed: Bool
-    package var founderCount: Int
+    package var initialMemberCount: Int
     package var replicationFactor: Int
     /// What the node waits for while it has no cluster, or what keeps it from serving clients; and what to do.
     package var obstacle: String?
@@ -26,7 +26,7 @@ package struct ClusterStatus: Equatable, Sendable {
     /// Whether copies and leaderships move by themselves.
     package var isBalancing: Bool
     /// Whether `hold-level` is on.
-    package var isLevelHeld: Bool
+    package var isFeatureVersionHeld: Bool
     package var sentinelMaster: NodeID?
     /// What the data of each node may take in memory by `CONFIG SET maxmemory`; `nil` where the nodes go by their settings.
     package var maxMemory: Int?
@@ -40,7 +40,7 @@ package struct ClusterStatus: Equatable, Sendable {
     /// Registered nodes, and others that gossip knows; sorted by id.
     package var nodes: [NodeStatus]
     /// Group 0; `nil` until this node knows of it.
-    package var directory: ShardStatus?
+    package var metadata: ShardStatus?
     /// Sorted by number.
     package var shards: [ShardStatus]
 
@@ -91,7 +91,7 @@ package struct ClusterStatus: Equatable, Sendable {
         package var isOrderly: Bool
         /// What keeps its copies from moving, if anything does.
         package var obstacle: String?
-        /// Whether it still has a vote on the directory.
+        /// Whether it still has a vote on the metadata.
         package var isVoter: Bool
         /// For how long it stays to send clients to the new leaders.
         package var lingeringSeconds: Int
@@ -130,7 +130,7 @@ package struct ClusterStatus: Equatable, Sendable {
 
     package enum Role: String, Sendable {
         case voter, learner
-        /// Not in the directory's group, or not yet.
+        /// Not in the metadata group, or not yet.
         case joining
     }
 
@@ -141,13 +141,13 @@ package struct ClusterStatus: Equatable, Sendable {
         /// In group 0.
         package var role: Role
         /// What is wrong with its disk, as far as this node knows.
-        package var disk: Hindrance
+        package var disk: ReplicaImpairment
         /// What it does for clients; `nil` when nothing was heard of it lately.
         package var activity: NodeActivity?
         /// Likewise.
         package var memory: MemoryUse?
-        /// The highest ``ApplyLevel`` that it and the node that was asked know; `nil` while that is unknown.
-        package var level: UInt16?
+        /// The highest ``FeatureVersion`` that it and the node that was asked know; `nil` while that is unknown.
+        package var featureVersion: UInt16?
         package var labels: NodeLabels
         /// In how many seconds others get its copies, while it is away; `nil` also where nothing moves by itself.
         package var secondsUntilLost: Int?
@@ -169,7 +169,7 @@ package struct ClusterStatus: Equatable, Sendable {
         package var silentMilliseconds: Int?
     }
 
-    /// A group, as its leader reports it. Without such a report, as this node's replica or the directory
+    /// A group, as its leader reports it. Without such a report, as this node's replica or the metadata
     /// knows it.
     package struct ShardStatus: Equatable, Sendable {
         package var id: GroupID
@@ -181,7 +181,7 @@ package struct ClusterStatus: Equatable, Sendable {
         package var keyCount: Int
         /// What one copy takes in memory; 0 where the leader runs an earlier release.
         package var byteCount: Int
-        package var level: UInt16
+        package var featureVersion: UInt16
         package var replicas: [ReplicaStatus]
     }
 }

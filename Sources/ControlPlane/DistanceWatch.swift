@@ -36,10 +36,10 @@ struct DistanceWatch: Sendable {
 
     /// Takes this node's measurements, and returns the report to send to all peers, if one is due.
     mutating func measure(
-        _ measured: [RoundTrip], on node: NodeID, in directory: DirectoryState, now: Instant
+        _ measured: [RoundTrip], on node: NodeID, in metadata: ClusterMetadata, now: Instant
     ) -> SortedMap<NodeID, Int>? {
-        own.removeAll { peer, _ in directory.removedNodes.contains(peer) }
-        distances.forget { directory.removedNodes.contains($0) }
+        own.removeAll { peer, _ in metadata.removedNodes.contains(peer) }
+        distances.forget { metadata.removedNodes.contains($0) }
         rises.removeAll { peer, _ in !measured.contains { $0.peer == peer } }
         for trip in measured where isNewDistance(trip, now: now) {
             (own[trip.peer], rises[trip.peer], nextReportAt) = (trip.fastest, nil, now)

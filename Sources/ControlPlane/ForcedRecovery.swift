@@ -55,9 +55,9 @@ struct ForcedRecovery: Sendable {
     }
 
     /// The commands that record the lost nodes, once the metadata group has a leader again.
-    func commands(for directory: DirectoryState) -> [DirectoryCommand] {
-        guard directory.level >= ApplyLevel.negotiated else { return [] }
-        return lostNodes.filter { directory.nodes[$0] != nil && directory.departures[$0] == nil }
+    func commands(for metadata: ClusterMetadata) -> [MetadataCommand] {
+        guard metadata.featureVersion >= FeatureVersion.negotiated else { return [] }
+        return lostNodes.filter { metadata.nodes[$0] != nil && metadata.departures[$0] == nil }
             .map { .giveUpNode($0) }
     }
 }

@@ -33,7 +33,7 @@ struct GroupReports: Sendable {
 
     /// Records the status of a local replica, and returns the previous one.
     mutating func record(own status: GroupStatus, loop: Int) -> GroupStatus? {
-        if status.group == .directory, !status.isLeader || termStart?.term != status.term {
+        if status.group == .metadata, !status.isLeader || termStart?.term != status.term {
             termStart = status.isLeader ? (status.term, status.lastIndex) : nil
         }
         return exchange(&own[status.group], with: OwnReport(status: status, loop: loop))?.status
@@ -60,7 +60,7 @@ struct GroupReports: Sendable {
     /// Forgets quarantined replicas, which never report that they have stopped leading.
     mutating func drop(quarantined replicas: [QuarantinedReplica]) {
         for lost in replicas { _ = drop(lost.replica, of: lost.group) }
-        if own[.directory] == nil { termStart = nil }
+        if own[.metadata] == nil { termStart = nil }
     }
 
     func isFresh(_ report: LeaderReport, _ now: Instant) -> Bool {
@@ -78,42 +78,44 @@ struct GroupReports: Sendable {
     var led: [GroupStatus] { own.values.map(\.status).filter(\.isLeader) }
 
     /// The status of the metadata group, while this node leads it.
-    var ledDirectory: GroupStatus? {
-        guard let status = own[.directory]?.status, status.isLeader else { return nil }
+    var ledMetadata: GroupStatus? {
+        guard let status = own[.metadata]?.status, status.isLeader else { return nil }
         return status
     }
 
     /// Whether this node leads the metadata group and has applied all entries of earlier terms.
-    var isDirectoryCurrent: Bool {
-        guard let status = ledDirectory else { return false }
+    var isMetadataCurrent: Bool {
+        guard let status = ledMetadata else { return false }
         assert(termStart?.term == status.term, "the start of term \(status.term) is unknown")
         return termStart.map { status.appliedIndex >= $0.lastIndex } ?? false
     }
 
     /// The worst disk problem of each node that has one, as reported by the node itself or by its leaders.
-    func hindrances(now: Instant) -> SortedMap<NodeID, Hindrance> {
-        var worst = SortedMap<NodeID, Hindrance>()
-        func consider(_ hindrance: Hindrance, of holder: NodeID) {
-            guard hindrance != .none, hindrance != .halted else { return }
-            if hindrance.rawValue > (worst[holder] ?? .none).rawValue { worst[holder] = hindrance }
+    func impairments(now: Instant) -> SortedMap<NodeID, ReplicaImpairment> {
+        var worst = SortedMap<NodeID, ReplicaImpairment>()
+        func consider(_ impairment: ReplicaImpairment, of holder: NodeID) {
+            guard impairment != .none, impairment != .halted else { return }
+            if impairment.rawValue > (worst[holder] ?? .none).rawValue {
+                worst[holder] = impairment
+            }
         }
         for report in leaders.values where isFresh(report, now) {
-            consider(report.status.hindrance, of: report.leader)
+            consider(report.status.impairment, of: report.leader)
             for follower in report.status.followers {
-                consider(follower.hindrance, of: follower.member.node)
+                consider(follower.impairment, of: follower.member.node)
             }
         }
         worst[node] = nil
-        for report in own.values { consider(report.status.hindrance, of: node) }
+        for report in own.values { consider(report.status.impairment, of: node) }
         return worst
     }
 
     /// Whether the replica of `group` on a node is known to be halted.
     func isHalted(_ group: GroupID, on node: NodeID) -> Bool {
         guard let report = leaders[group] else { return false }
-        if report.leader == node { return report.status.hindrance == .halted }
+        if report.leader == node { return report.status.impairment == .halted }
         return report.status.followers.contains {
-            $0.member.node == node && $0.hindrance == .halted
+            $0.member.node == node && $0.impairment == .halted
         }
     }
 }

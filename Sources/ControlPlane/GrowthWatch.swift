@@ -1,15 +1,15 @@
 import Primitives
 import Topology
 
-/// What a node remembers to plan moves by. Every node does, since any may lead the directory next.
+/// What a node remembers to plan moves by. Every node does, since any may lead the metadata next.
 struct GrowthWatch: Sendable {
-    /// For how long a node has been as it is. Only time in which the directory had a leader counts: a node that is cut off
+    /// For how long a node has been as it is. Only time in which the metadata had a leader counts: a node that is cut off
     /// itself learns nothing of the others.
     struct Node: Sendable {
         /// `nil` while it answers.
-        var awayMilliseconds: Int?
+        var unreachableMilliseconds: Int?
         /// `nil` while its disk works.
-        var hinderedMilliseconds: Int?
+        var impairedMilliseconds: Int?
         /// Since it was away or hindered.
         var wellMilliseconds = 0
         /// When it last led a shard, or may have.
@@ -17,13 +17,14 @@ struct GrowthWatch: Sendable {
 
         /// For how long it has been of no use; `nil` while it is.
         var troubleMilliseconds: Int? {
-            [awayMilliseconds, hinderedMilliseconds].compactMap { $0 }.max()
+            [unreachableMilliseconds, impairedMilliseconds].compactMap { $0 }.max()
         }
 
-        mutating func add(milliseconds: Int, isAway: Bool, isHindered: Bool) {
-            awayMilliseconds = isAway ? (awayMilliseconds ?? 0) + milliseconds : nil
-            hinderedMilliseconds = isHindered ? (hinderedMilliseconds ?? 0) + milliseconds : nil
-            wellMilliseconds = isAway || isHindered ? 0 : wellMilliseconds + milliseconds
+        mutating func add(milliseconds: Int, isUnreachable: Bool, isImpaired: Bool) {
+            unreachableMilliseconds =
+                isUnreachable ? (unreachableMilliseconds ?? 0) + milliseconds : nil
+            impairedMilliseconds = isImpaired ? (impairedMilliseconds ?? 0) + milliseconds : nil
+            wellMilliseconds = isUnreachable || isImpaired ? 0 : wellMilliseconds + milliseconds
         }
     }
 
@@ -37,7 +38,7 @@ struct GrowthWatch: Sendable {
     var splitsSince = SortedMap<GroupID, Instant>()
     var periodBeganAt: Instant
     var lookedAt: Instant
-    /// Whether the last directory that had this node had it emptied by `martlet cluster remove`.
+    /// Whether the last metadata that had this node had it emptied by `martlet cluster remove`.
     var leavesInOrder = false
 
     init(now: Instant) {

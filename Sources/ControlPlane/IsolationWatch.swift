@@ -30,8 +30,8 @@ struct IsolationWatch: Sendable {
     mutating func heard(from peer: NodeID, now: Instant) { heardAt[peer] = now }
 
     /// - Returns: Whether ``isolation`` has changed.
-    mutating func update(_ directory: DirectoryState, _ reports: Reports, now: Instant) -> Bool {
-        let contact = directory.isFormed ? lastContact(directory, reports, now: now) : now
+    mutating func update(_ metadata: ClusterMetadata, _ reports: Reports, now: Instant) -> Bool {
+        let contact = metadata.isFormed ? lastContact(metadata, reports, now: now) : now
         let step = min(now.milliseconds(since: updatedAt), Self.stepMilliseconds)
         silentMilliseconds =
             contact > contactAt
@@ -43,7 +43,7 @@ struct IsolationWatch: Sendable {
             ? nil
             : Isolation(
                 since: former?.since ?? now,
-                servingShards: directory.shards.keys.filter { isRecent(reports[$0]?.at, now: now) })
+                servingShards: metadata.shards.keys.filter { isRecent(reports[$0]?.at, now: now) })
         return isolation != former
     }
 
@@ -52,15 +52,15 @@ struct IsolationWatch: Sendable {
         time.map { 2 * now.milliseconds(since: $0) < limitMilliseconds } ?? false
     }
 
-    private func lastContact(_ directory: DirectoryState, _ reports: Reports, now: Instant)
+    private func lastContact(_ metadata: ClusterMetadata, _ reports: Reports, now: Instant)
         -> Instant
     {
-        let metadata = reports[.directory]?.at ?? .zero
-        if isRecent(metadata, now: now) { return metadata }
+        let metadataContact = reports[.metadata]?.at ?? .zero
+        if isRecent(metadataContact, now: now) { return metadataContact }
         // A sharded database 0 counts as reachable while half of the shards are.
-        let shards = directory.databaseZeroShard.map { [$0] } ?? Array(directory.shards.keys)
+        let shards = metadata.databaseZeroShard.map { [$0] } ?? Array(metadata.shards.keys)
         let times = shards.map { reports[$0]?.at ?? .zero }.sorted()
-        let allPeers = directory.nodes.keys.map { $0 == node ? now : heardAt[$0] ?? .zero }.min()
-        return max(metadata, times[times.count / 2], allPeers ?? now)
+        let allPeers = metadata.nodes.keys.map { $0 == node ? now : heardAt[$0] ?? .zero }.min()
+        return max(metadataContact, times[times.count / 2], allPeers ?? now)
     }
 }

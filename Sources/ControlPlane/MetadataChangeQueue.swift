@@ -13,20 +13,20 @@ struct MetadataChangeQueue: Sendable {
         let loop: Int
         let ticket: UInt64
         let mark: ParameterChangeMark
-        let wish: DirectoryWish
+        let request: MetadataRequest
         let since: Instant
         /// The command, and the epoch that it was built from.
-        var command: (epoch: UInt64, DirectoryCommand)?
+        var command: (epoch: UInt64, MetadataCommand)?
         var sentAt: Instant?
         /// The reply, if not `OK`.
         var count: Int?
 
         var isOfMemory: Bool {
-            guard case .parameters(let values) = wish else { return false }
+            guard case .parameters(let values) = request else { return false }
             return values.contains { $0.name.hasPrefix("maxmemory") }
         }
 
-        var isOfUsers: Bool { if case .users = wish { true } else { false } }
+        var isOfUsers: Bool { if case .users = request { true } else { false } }
     }
 
     /// How long a change waits for a node that doesn't say that it has it.
@@ -45,7 +45,7 @@ struct MetadataChangeQueue: Sendable {
     /// The last change of this node that each peer has acknowledged.
     private var acknowledged = SortedMap<NodeID, ParameterChangeMark>()
 
-    init(node: NodeID, process: UInt64, settings: HomeSettings) {
+    init(node: NodeID, process: UInt64, settings: ControlPlaneSettings) {
         self.node = node
         capacity = settings.maxParameterChangeCount
         timeoutMilliseconds = settings.parameterMilliseconds
@@ -55,14 +55,15 @@ struct MetadataChangeQueue: Sendable {
 
     /// Queues a change and returns true, or refuses it.
     mutating func add(
-        _ wish: DirectoryWish, ticket: UInt64, loop: Int, in directory: DirectoryState,
+        _ request: MetadataRequest, ticket: UInt64, loop: Int, in metadata: ClusterMetadata,
         now: Instant,
-        into effects: inout [HomeEffect]
+        into effects: inout [ControlPlaneEffect]
     ) -> Bool {
         lastMark.number += 1
-        var change = Change(loop: loop, ticket: ticket, mark: lastMark, wish: wish, since: now)
+        var change = Change(
+            loop: loop, ticket: ticket, mark: lastMark, request: request, since: now)
         // A change of users is prepared later, because it depends on those before it.
-        var error = change.isOfUsers ? nil : prepare(&change, in: directory)?.text
+        var error = change.isOfUsers ? nil : prepare(&change, in: metadata)?.text
         if error == nil, pending.count >= capacity {
             error = "TRYAGAIN too many CONFIG SET are under way, or changes of users"
         }
@@ -74,11 +75,11 @@ struct MetadataChangeQueue: Sendable {
     ///
     /// - Returns: The command of the first remaining change, if it is due to be submitted.
     mutating func advance(
-        in directory: DirectoryState, now: Instant, into effects: inout [HomeEffect]
-    ) -> DirectoryCommand? {
+        in metadata: ClusterMetadata, now: Instant, into effects: inout [ControlPlaneEffect]
+    ) -> MetadataCommand? {
         assert(pending.dropFirst().allSatisfy { $0.sentAt == nil }, "several changes are in flight")
         while var first = pending.first {
-            let isMade = directory.parameterChanges[node]?.covers(first.mark) == true
+            let isMade = metadata.parameterChanges[node]?.covers(first.mark) == true
             var error: CommandError?
             if !isMade, now.milliseconds(since: first.since) >= timeoutMilliseconds {
                 error = CommandError(
@@ -88,17 +89,17 @@ struct MetadataChangeQueue: Sendable {
                             + (first.isOfUsers
                                 ? ": no majority has answered in time. Send it again" : "")
                 )
-            } else if !isMade, first.isOfUsers, first.command?.epoch != directory.epoch {
-                error = prepare(&first, in: directory)
+            } else if !isMade, first.isOfUsers, first.command?.epoch != metadata.epoch {
+                error = prepare(&first, in: metadata)
             }
             if let error {
                 refuse(first, error.text, into: &effects)
             } else if isMade,
-                first.isOfUsers ? first.count != 0 : directory.areAllChangesAcknowledged
+                first.isOfUsers ? first.count != 0 : metadata.areAllChangesAcknowledged
             {
                 propagating.append((first, now, nil))
             } else if isMade {
-                confirm(first, at: directory.epoch, into: &effects)
+                confirm(first, at: metadata.epoch, into: &effects)
             } else {
                 pending[0] = first
                 let isDue = first.sentAt.map { now.milliseconds(since: $0) >= retryMilliseconds }
@@ -118,72 +119,75 @@ struct MetadataChangeQueue: Sendable {
 
     /// After the reply, a client may log in on any node, and any leader executes its next command with the new parameters.
     mutating func confirmPropagated(
-        in directory: DirectoryState, now: Instant, into effects: inout [HomeEffect],
+        in metadata: ClusterMetadata, now: Instant, into effects: inout [ControlPlaneEffect],
         isAlive: (NodeID) -> Bool
     ) {
         while let first = propagating.first {
-            let isEverywhere = directory.nodes.keys.allSatisfy { peer in
+            let isEverywhere = metadata.nodes.keys.allSatisfy { peer in
                 peer == node || !isAlive(peer)
                     || acknowledged[peer]?.covers(first.change.mark) == true
             }
             let everywhereAt = first.everywhereAt ?? now
             if isEverywhere { propagating[0].everywhereAt = everywhereAt }
             let delay =
-                first.change.isOfMemory && directory.nodes.count > 1
+                first.change.isOfMemory && metadata.nodes.count > 1
                 ? Self.memoryReportMilliseconds : 0
             guard
                 isEverywhere && now.milliseconds(since: everywhereAt) >= delay
                     || now.milliseconds(since: first.since) >= Self.spreadMilliseconds
             else { return }
             propagating.removeFirst()
-            confirm(first.change, at: directory.epoch, into: &effects)
+            confirm(first.change, at: metadata.epoch, into: &effects)
         }
     }
 
     /// Builds the command of a change from the current metadata.
     ///
     /// - Returns: The error for the client, if the change is invalid.
-    private func prepare(_ change: inout Change, in directory: DirectoryState) -> CommandError? {
-        let (command, subject): (DirectoryCommand, String)
-        switch change.wish {
+    private func prepare(_ change: inout Change, in metadata: ClusterMetadata) -> CommandError? {
+        let (command, subject): (MetadataCommand, String)
+        switch change.request {
         case .parameters(let values):
             command = .setParameters(
                 ParameterChange(node: node, mark: change.mark, values: values))
             subject = "parameters can't be set"
-        case .users(let wish):
+        case .users(let request):
             do throws(CommandError) {
-                let edits = try wish.edits(of: directory)
+                let edits = try request.edits(of: metadata)
                 command = .changeUsers(UserChange(node: node, mark: change.mark, edits: edits))
-                change.count = wish.count(of: edits)
+                change.count = request.count(of: edits)
             } catch {
                 return error
             }
             subject = "users can't be changed"
         }
-        var copy = directory
+        var copy = metadata
         if case .refused(let reason) = copy.apply(command) {
-            let doubt = directory.isCreated ? "" : "this node is still starting, or "
+            let doubt = metadata.isCreated ? "" : "this node is still starting, or "
             return CommandError("ERR the \(subject): \(doubt)\(reason)")
         }
         // Another node's change has come first: there is no need to wait for this one.
         if change.command?.1 != command, change.sentAt != nil { change.sentAt = .zero }
-        change.command = (directory.epoch, command)
+        change.command = (metadata.epoch, command)
         return nil
     }
 
-    private func confirm(_ change: Change, at epoch: UInt64, into effects: inout [HomeEffect]) {
+    private func confirm(
+        _ change: Change, at epoch: UInt64, into effects: inout [ControlPlaneEffect]
+    ) {
         let reply = CoreMessage.parametersChanged(
             ticket: change.ticket, epoch: epoch, count: change.count)
         effects.append(.post(reply, to: .loop(change.loop)))
     }
 
-    private func refuse(_ change: Change, _ text: String, into effects: inout [HomeEffect]) {
+    private func refuse(_ change: Change, _ text: String, into effects: inout [ControlPlaneEffect])
+    {
         effects.append(
             .post(.parametersRefused(ticket: change.ticket, text), to: .loop(change.loop)))
     }
 }
 
-extension DirectoryState {
+extension ClusterMetadata {
     /// Older releases acknowledge changes only if there are users.
-    var areAllChangesAcknowledged: Bool { level >= ApplyLevel.failover }
+    var areAllChangesAcknowledged: Bool { featureVersion >= FeatureVersion.failover }
 }

@@ -6,7 +6,7 @@ struct MoveRates: Sendable {
     private var copies = SortedMap<GroupID, (learner: Member, estimator: CompletionEstimator)>()
 
     mutating func record(_ leader: GroupStatus, now: Instant) {
-        guard leader.group != .directory, let learner = leader.configuration.learners.first else {
+        guard leader.group != .metadata, let learner = leader.configuration.learners.first else {
             copies[leader.group] = nil
             return
         }

@@ -44,8 +44,8 @@ struct NodeTelemetry: Sendable {
     }
 
     /// Sums the loops' activities, and consumes their slow commands.
-    mutating func takeActivity(folder: FolderMeasures?, now: Instant) -> NodeActivity {
-        var activity = NodeActivity(loopActivities, folder: folder)
+    mutating func takeActivity(directory: DirectoryMeasures?, now: Instant) -> NodeActivity {
+        var activity = NodeActivity(loopActivities, directory: directory)
         activity.loopCount = loopActivities.count
         let use = memory(of: node, now: now)
         backlogForecast.record(activity.backlog, memory: use, now: now)

@@ -11,7 +11,7 @@ struct PeerTable: Sendable {
     /// This node's starts, as the links present them.
     private(set) var shownStarts = StartHistory()
     /// The highest feature version in common with each peer, as of its last link.
-    private(set) var levels = SortedMap<NodeID, UInt16>()
+    private(set) var featureVersions = SortedMap<NodeID, UInt16>()
     /// The peers whose latency this node measures.
     private(set) var probed: [NodeID] = []
     /// The nodes that the event loops know to be unreachable.
@@ -22,25 +22,33 @@ struct PeerTable: Sendable {
 
     init(node: NodeID) { self.node = node }
 
-    func level(of peer: NodeID) -> UInt16 { levels[peer] ?? ApplyLevel.first }
+    func featureVersion(of peer: NodeID) -> UInt16 { featureVersions[peer] ?? FeatureVersion.first }
 
-    mutating func record(level: UInt16, of peer: NodeID) { levels[peer] = level }
-
-    func send(_ message: HomeMessage, to node: NodeID, into effects: inout [HomeEffect]) {
-        let body = message.encode(for: level(of: node))
-        effects.append(.frame(to: node, PeerFrame(type: .home, body: body)))
+    mutating func record(featureVersion: UInt16, of peer: NodeID) {
+        featureVersions[peer] = featureVersion
     }
 
-    /// Sends a message over every link, and encodes it once per level. Peers that understand an `abbreviation` get that.
+    func send(
+        _ message: ControlPlaneMessage, to node: NodeID, into effects: inout [ControlPlaneEffect]
+    ) {
+        let body = message.encode(for: featureVersion(of: node))
+        effects.append(.frame(to: node, PeerFrame(type: .controlPlane, body: body)))
+    }
+
+    /// Sends a message over every link, and encodes it once per feature version. Peers that understand an `abbreviation` get that.
     func broadcast(
-        _ message: HomeMessage, abbreviation: HomeMessage? = nil, into effects: inout [HomeEffect]
+        _ message: ControlPlaneMessage, abbreviation: ControlPlaneMessage? = nil,
+        into effects: inout [ControlPlaneEffect]
     ) {
         var frames = SortedMap<UInt16, PeerFrame>()
         for link in links {
-            let level = level(of: link.node)
-            let chosen = level >= ApplyLevel.idleShards ? abbreviation ?? message : message
-            let frame = frames[level] ?? PeerFrame(type: .home, body: chosen.encode(for: level))
-            frames[level] = frame
+            let featureVersion = featureVersion(of: link.node)
+            let chosen =
+                featureVersion >= FeatureVersion.idleShards ? abbreviation ?? message : message
+            let frame =
+                frames[featureVersion]
+                ?? PeerFrame(type: .controlPlane, body: chosen.encode(for: featureVersion))
+            frames[featureVersion] = frame
             effects.append(.frame(to: link.node, frame))
         }
     }
@@ -60,7 +68,7 @@ struct PeerTable: Sendable {
 
     /// Hands the links to the shell, if they or the starts have changed.
     mutating func update(
-        _ wanted: [PeerLink], starts: StartHistory, into effects: inout [HomeEffect]
+        _ wanted: [PeerLink], starts: StartHistory, into effects: inout [ControlPlaneEffect]
     ) {
         guard wanted != links || starts != shownStarts else { return }
         assert(zip(wanted, wanted.dropFirst()).allSatisfy { $0.node < $1.node }, "unordered links")
@@ -74,17 +82,17 @@ struct PeerTable: Sendable {
 
     /// In a large cluster, only the peers that share a shard with this node are probed, and two on each side by ID.
     mutating func chooseProbed(
-        among peers: [NodeID], in directory: DirectoryState, hosting groups: [GroupID]
+        among peers: [NodeID], in metadata: ClusterMetadata, hosting groups: [GroupID]
     ) {
         probed = peers
-        guard peers.count > 8, let own = directory.nodes.index(of: node) else { return }
-        let nodes = directory.nodes.keys
+        guard peers.count > 8, let own = metadata.nodes.index(of: node) else { return }
+        let nodes = metadata.nodes.keys
         var isNeighbour = SortedMap<NodeID, Bool>()
         for offset in -2...2 {
             isNeighbour[nodes[(own + offset + 2 * nodes.count) % nodes.count]] = true
         }
         for group in groups {
-            guard let shard = directory.shards[group] else { continue }
+            guard let shard = metadata.shards[group] else { continue }
             for member in shard.replicas + shard.coming { isNeighbour[member.node] = true }
         }
         probed.removeAll { isNeighbour[$0] == nil }

@@ -28,8 +28,8 @@ struct ProgressTracker: Sendable {
     init(behindMilliseconds: Int) { self.behindMilliseconds = behindMilliseconds }
 
     /// The last time at which the local metadata is known to have been current.
-    var directoryCurrentAt: Instant? { rounds[.directory]?.currentAt }
-    var hasCaughtUpDirectory: Bool { directoryCurrentAt != nil }
+    var metadataCurrentAt: Instant? { rounds[.metadata]?.currentAt }
+    var hasCaughtUpMetadata: Bool { metadataCurrentAt != nil }
 
     mutating func forget(_ group: GroupID) { rounds[group] = nil }
 
@@ -83,14 +83,14 @@ struct ProgressTracker: Sendable {
     /// Unlike ``behind(_:on:in:now:)``, this includes learners, and replicas that have had no leader since the start.
     func work(_ groups: GroupReports, isMember: Bool, now: Instant) -> [CatchUpTracker.Work] {
         if isMember, groups.own.isEmpty {
-            return [.init(group: .directory, progress: CatchUpProgress(.waiting), isActive: false)]
+            return [.init(group: .metadata, progress: CatchUpProgress(.waiting), isActive: false)]
         }
         return groups.own.compactMap { group, own in
             let status = own.status
             if let snapshot = status.snapshotProgress {
                 return .init(group: group, progress: snapshot, isActive: snapshot.done > 0)
             }
-            guard status.hindrance == .none else { return nil }
+            guard status.impairment == .none else { return nil }
             let leader = groups.fresh(group, now: now)?.status
             if let lag = lagMilliseconds(of: status, now: now),
                 leader == nil || lag < behindMilliseconds
@@ -108,17 +108,17 @@ struct ProgressTracker: Sendable {
 
     /// This node's replicas that lack what their leaders have had for a while. One that has no vote yet is still
     /// being built, and one that is halted is reported as such.
-    func behind(_ groups: GroupReports, on node: NodeID, in directory: DirectoryState, now: Instant)
+    func behind(_ groups: GroupReports, on node: NodeID, in metadata: ClusterMetadata, now: Instant)
         -> [ClusterStatus.BehindStatus]
     {
         groups.own.compactMap { group, own in
             let status = own.status
             // Right after its start a replica may not have heard the leader yet that others report.
             guard status.leader != nil || groups.hasLeader(group, now: now),
-                status.hindrance != .halted,
-                group == .directory
+                status.impairment != .halted,
+                group == .metadata
                     || status.configuration.hasVote(status.replica)
-                        && directory.shards[group]?.replica(on: node) == status.replica
+                        && metadata.shards[group]?.replica(on: node) == status.replica
             else { return nil }
             if let lag = lagMilliseconds(of: status, now: now), lag < behindMilliseconds {
                 return nil

@@ -24,15 +24,15 @@ struct QuarantineTracker: Sendable {
     }
 
     /// If a report is due, withdraws this node's previous one and returns the local replicas that need a rebuild.
-    mutating func takeDueReport(in directory: DirectoryState, now: Instant) -> [QuarantinedReplica]
+    mutating func takeDueReport(in metadata: ClusterMetadata, now: Instant) -> [QuarantinedReplica]
     {
         guard now >= nextReportAt else { return [] }
         nextReportAt = now.advanced(milliseconds: periodMilliseconds)
         reports[node] = nil
         // Not those whose shards have moved to other nodes.
         return byLoop.joined().filter { lost in
-            directory.shards[lost.group].map { $0.replica(on: node) != nil } ?? true
-                || lost.replica != .unknown && lost.replica.rawValue >= directory.nextReplica
+            metadata.shards[lost.group].map { $0.replica(on: node) != nil } ?? true
+                || lost.replica != .unknown && lost.replica.rawValue >= metadata.nextReplica
         }
     }
 

@@ -9,8 +9,9 @@ struct RepeatedReports: Sendable {
     private var received = SortedMap<NodeID, (checksum: UInt32, reports: [GroupStatus])>()
 
     /// The abbreviation of this node's reports, if they are those of the last call.
-    mutating func abbreviate(_ reports: [GroupStatus]) -> HomeMessage? {
-        let checksum = crc32c(HomeMessage.reports(reports).encode(for: ApplyLevel.idleShards).span)
+    mutating func abbreviate(_ reports: [GroupStatus]) -> ControlPlaneMessage? {
+        let checksum = crc32c(
+            ControlPlaneMessage.reports(reports).encode(for: FeatureVersion.idleShards).span)
         return exchange(&sentChecksum, with: checksum) == checksum ? .sameReports(checksum) : nil
     }
 

@@ -56,8 +56,8 @@ extension FileSystem {
         return (Int(status.st_blocks) * 512, Int64(time.tv_sec * 1000 + time.tv_nsec / 1_000_000))
     }
 
-    /// What a folder with all that is in it takes of the disk. Files that go away meanwhile don't count, nor
-    /// does what is in folders that the process may not read, such as `lost+found`.
+    /// What a directory with all that is in it takes of the disk. Files that go away meanwhile don't count, nor
+    /// does what is in directories that the process may not read, such as `lost+found`.
     package static func occupiedByteCount(of path: String) throws(SystemError) -> Int {
         var status = stat()
         guard unsafe lstat(path, &status) == 0 else {

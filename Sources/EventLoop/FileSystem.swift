@@ -55,7 +55,7 @@ package enum FileSystem {
     /// system that can't exchange two names needs the room each time.
     package static func exchange(_ path: String, with bytes: [UInt8]) throws(SystemError) {
         let other = path + ".tmp"
-        let folder = try openFolder(of: path)
+        let directory = try openDirectory(of: path)
         do {
             let file = try File(other, O_WRONLY | O_CREAT)
             try file.write(bytes, at: 0)
@@ -63,7 +63,7 @@ package enum FileSystem {
             try file.sync()
         }
         if unsafe martlet_exchange_names(other, path) != 0 { try rename(other, to: path) }
-        try folder.sync()
+        try directory.sync()
     }
 
     package static func rename(_ path: String, to newPath: String) throws(SystemError) {
@@ -74,9 +74,9 @@ package enum FileSystem {
 
     /// Renames a file, and makes that durable. Nothing is done when there is no file descriptor for it.
     package static func renameDurably(_ path: String, to newPath: String) throws(SystemError) {
-        let folder = try openFolder(of: newPath)
+        let directory = try openDirectory(of: newPath)
         try rename(path, to: newPath)
-        try folder.sync()
+        try directory.sync()
     }
 
     package static func remove(_ path: String) throws(SystemError) {
@@ -88,8 +88,8 @@ package enum FileSystem {
         guard unsafe utimes(path, nil) == 0 else { throw .last("touch \(path)") }
     }
 
-    /// Removes an empty folder.
-    package static func removeFolder(_ path: String) throws(SystemError) {
+    /// Removes an empty directory.
+    package static func removeDirectory(_ path: String) throws(SystemError) {
         guard unsafe rmdir(path) == 0 else { throw .last("remove folder \(path)") }
     }
 
@@ -105,8 +105,8 @@ package enum FileSystem {
 
     /// Whether there is something at `path`.
     ///
-    /// - Parameter path: Of a file or folder.
-    /// - Returns: Whether it is there; false when the folder that it would be in isn't.
+    /// - Parameter path: Of a file or directory.
+    /// - Returns: Whether it is there; false when the directory that it would be in isn't.
     /// - Throws: Why that can't be told. Whoever took it for missing would begin anew what is there.
     package static func exists(_ path: String) throws(SystemError) -> Bool {
         if unsafe access(path, F_OK) == 0 { return true }
@@ -114,30 +114,30 @@ package enum FileSystem {
         return false
     }
 
-    /// Makes a folder, with those above it; one that is there already is left as it is.
-    package static func makeFolder(_ path: String) throws(SystemError) {
-        if unsafe mkdir(path, 0o750) == 0 { return try openFolder(of: path).sync() }
+    /// Makes a directory, with those above it; one that is there already is left as it is.
+    package static func makeDirectory(_ path: String) throws(SystemError) {
+        if unsafe mkdir(path, 0o750) == 0 { return try openDirectory(of: path).sync() }
         let code = errno
-        let above = pathOfFolder(of: path)
+        let above = pathOfDirectory(of: path)
         if code == ENOENT, above != path {
-            try makeFolder(above)
+            try makeDirectory(above)
             guard unsafe mkdir(path, 0o750) == 0 else { throw .last("make folder \(path)") }
-            return try openFolder(of: path).sync()
+            return try openDirectory(of: path).sync()
         }
         guard code == EEXIST else {
             throw SystemError(code: code, operation: "make folder \(path)")
         }
     }
 
-    /// The names in a folder, sorted.
+    /// The names in a directory, sorted.
     package static func names(in path: String) throws(SystemError) -> [String] {
-        guard let folder = unsafe opendir(path) else { throw .last("list \(path)") }
-        defer { unsafe closedir(folder) }
+        guard let directory = unsafe opendir(path) else { throw .last("list \(path)") }
+        defer { unsafe closedir(directory) }
         var names: [String] = []
         while true {
             // Its end and its failure look alike but for this.
             errno = 0
-            guard let entry = unsafe readdir(folder) else {
+            guard let entry = unsafe readdir(directory) else {
                 guard errno == 0 else { throw .last("list \(path)") }
                 return names.sorted()
             }
@@ -150,12 +150,12 @@ package enum FileSystem {
         }
     }
 
-    /// The folder that a file or folder is in; to sync it makes the names in it durable.
-    private static func openFolder(of path: String) throws(SystemError) -> File {
-        try File(pathOfFolder(of: path), O_RDONLY | O_DIRECTORY)
+    /// The directory that a file or directory is in; to sync it makes the names in it durable.
+    private static func openDirectory(of path: String) throws(SystemError) -> File {
+        try File(pathOfDirectory(of: path), O_RDONLY | O_DIRECTORY)
     }
 
-    private static func pathOfFolder(of path: String) -> String {
+    private static func pathOfDirectory(of path: String) -> String {
         var trimmed = path[...]
         while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
         guard let slash = trimmed.lastIndex(of: "/") else { return "." }

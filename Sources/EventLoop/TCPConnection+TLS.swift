@@ -27,8 +27,8 @@ final class TLSLayer {
 
 /// TLS between the socket and the owner, who sees plain bytes only.
 extension TCPConnection {
-    /// What is sealed before the socket is asked to take it.
-    private static let sealedByteCount = 64 << 10
+    /// What is encrypted before the socket is asked to take it.
+    private static let encryptedByteCount = 64 << 10
     /// More than that can only be answers of TLS itself, to somebody who doesn't read them.
     private static let outputByteLimit = 256 << 10
     /// The first byte of each handshake. No request of RESP or HTTP begins so.
@@ -74,9 +74,9 @@ extension TCPConnection {
     func decrypt(last bytes: [UInt8]) -> [UInt8] {
         guard let layer = tls else { return bytes }
         guard let session = layer.session, session.isEstablished else { return [] }
-        let sealed = layer.waiting + bytes
+        let encrypted = layer.waiting + bytes
         var plain: [UInt8] = []
-        _ = open(sealed.span, by: session, into: &plain)
+        _ = open(encrypted.span, by: session, into: &plain)
         return plain
     }
 
@@ -96,7 +96,7 @@ extension TCPConnection {
         guard let session = layer.session else { return sendAsItIs(bytes) }
         var sent = 0
         while sent < bytes.count, isAlive, session.isEstablished, !isFlushing {
-            let part = bytes.extracting(sent..<min(bytes.count, sent + Self.sealedByteCount))
+            let part = bytes.extracting(sent..<min(bytes.count, sent + Self.encryptedByteCount))
             do throws(TLSFailure) {
                 try session.send(part)
             } catch {

@@ -25,7 +25,9 @@ package import Primitives
             certificate: File("tls.cert-file", certificate), key: File("tls.key-file", key),
             password: settings.keyPassword)
         if let path = settings.authorityPath { try trust(File("tls.ca-cert-file", path)) }
-        if let path = settings.authorityFolder { try trust(folder: File("tls.ca-cert-dir", path)) }
+        if let path = settings.authorityDirectory {
+            try trust(directory: File("tls.ca-cert-dir", path))
+        }
         try askClients(settings)
         try allow(protocols: settings.protocols)
         try allowCiphers(settings)
@@ -174,14 +176,14 @@ package import Primitives
         }
     }
 
-    private func trust(folder: File) throws(TLSFailure) {
+    private func trust(directory: File) throws(TLSFailure) {
         do throws(SystemError) {
-            _ = try FileSystem.names(in: folder.path)
+            _ = try FileSystem.names(in: directory.path)
         } catch {
-            throw TLSFailure("\(folder) can't be read: \(error.reason)")
+            throw TLSFailure("\(directory) can't be read: \(error.reason)")
         }
-        guard unsafe SSL_CTX_load_verify_dir(raw, folder.path) == 1 else {
-            throw TLSFailure("\(folder) can't be used: \(TLSFailure.takeReason())")
+        guard unsafe SSL_CTX_load_verify_dir(raw, directory.path) == 1 else {
+            throw TLSFailure("\(directory) can't be used: \(TLSFailure.takeReason())")
         }
     }
 

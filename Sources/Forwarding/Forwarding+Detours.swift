@@ -8,19 +8,19 @@ import Topology
 
 /// New routes for refused requests of database 0 (docs/internals/spread.md).
 extension Forwarding {
-    package func hasDetour(of session: SessionIndex, _ channel: Int) -> Bool {
-        clients[session].channels[channel].hasDetour
+    package func hasDetour(of session: SessionIndex, _ flow: Int) -> Bool {
+        clients[session].flows[flow].hasDetour
     }
 
-    /// After a detour, gives all of a channel's refused requests to the home shard, so that they stay in order. A request that
+    /// After a detour, gives all of a flow's refused requests to the home shard, so that they stay in order. A request that
     /// was blocked follows the rules instead, because it can wait only where its keys live.
     ///
     /// - Returns: `false` if the only request has failed.
     mutating func reroute(
-        _ refused: [Int], in channel: Int, of session: SessionIndex, now: Moment,
+        _ refused: [Int], in flow: Int, of session: SessionIndex, now: Moment,
         using services: inout LoopServices
     ) -> Bool {
-        let hasDetour = exchange(&clients[session].channels[channel].hasDetour, with: false)
+        let hasDetour = exchange(&clients[session].flows[flow].hasDetour, with: false)
         if hasDetour { clients[session].resendLimit = 2 }
         for index in refused
         where clients[session].requests[index].location.database == SpreadRules.database {
@@ -33,7 +33,7 @@ extension Forwarding {
             }
             // This node or the shard has yet to learn the rules.
             if hasDetour {
-                clients[session].channels[channel].retryAt = now.boot.advanced(milliseconds: 10)
+                clients[session].flows[flow].retryAt = now.boot.advanced(milliseconds: 10)
             }
             let bytes = clients[session].requests.request(record)
             var frame = RequestFrame()
@@ -78,9 +78,9 @@ extension Forwarding {
         services.connections[session].noteDetour()
         hasRerouted = true
         // A verdict assumes that an attempt's requests were sent in the order of their replies.
-        guard let group = services.cluster.directory.shard(of: slot),
-            let channel = clients[session].channel(to: group)
+        guard let group = services.cluster.metadata.shard(of: slot),
+            let flow = clients[session].flow(to: group)
         else { return }
-        clients[session].channels[channel].isOver = true
+        clients[session].flows[flow].isOver = true
     }
 }

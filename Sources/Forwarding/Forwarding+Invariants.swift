@@ -11,8 +11,8 @@ extension Forwarding {
                 !services.connections[session].hasNoPendingReplies
             else { continue }
             if let invariant = brokenInvariant(of: session, services) { return invariant }
-            for channel in clients[session].channels.indices {
-                if let invariant = brokenInvariant(of: channel, of: session, services) {
+            for flow in clients[session].flows.indices {
+                if let invariant = brokenInvariant(of: flow, of: session, services) {
                     return invariant
                 }
             }
@@ -39,23 +39,23 @@ extension Forwarding {
             }
             guard case .sent(let number, _) = record.state else { continue }
             guard
-                let channel = clients[session].channels.first(where: { $0.group == record.group }),
-                (number.attempt, number.number) < (channel.attempt, channel.next)
+                let flow = clients[session].flows.first(where: { $0.group == record.group }),
+                (number.attempt, number.number) < (flow.attempt, flow.next)
             else { return "a sent request has a number from its shard's channel" }
         }
         return nil
     }
 
     private func brokenInvariant(
-        of channel: Int, of session: SessionIndex, _ services: borrowing LoopServices
+        of flow: Int, of session: SessionIndex, _ services: borrowing LoopServices
     ) -> String? {
-        let state = clients[session].channels[channel]
-        if clients[session].channel(to: state.group) != channel {
+        let state = clients[session].flows[flow]
+        if clients[session].flow(to: state.group) != flow {
             return "a client has one channel for each shard"
         }
         guard let settlement = state.settlement else { return nil }
         if !state.isOver || state.pin == nil { return "only an ended, pinned attempt is settled" }
-        guard !settlement.isDecided, firstOpen(in: channel, of: session, services) != nil else {
+        guard !settlement.isDecided, firstOpen(in: flow, of: session, services) != nil else {
             return nil
         }
         let waiting = settling[state.group] ?? []

@@ -16,7 +16,7 @@ extension Forwarding {
                 || seenLeaderChanges != services.cluster.leaders.changeCount
         else { return }
         (lastOverdueCheckAt, seenLeaderChanges) = (now.boot, services.cluster.leaders.changeCount)
-        if !hasEndedUnpinned, services.cluster.directory.level >= ApplyLevel.failover {
+        if !hasEndedUnpinned, services.cluster.metadata.featureVersion >= FeatureVersion.failover {
             endUnpinnedAttempts()
         }
         var leaders: [NodeID] = []
@@ -27,25 +27,25 @@ extension Forwarding {
         {
             clients[session].requests.forget(
                 before: services.connections[session].replies.head)
-            for channel in clients[session].channels.indices {
-                guard case .node(let node) = clients[session].channels[channel].target else {
+            for flow in clients[session].flows.indices {
+                guard case .node(let node) = clients[session].flows[flow].target else {
                     continue
                 }
                 if !leaders.contains(node) { leaders.append(node) }
-                if needsSettlement(channel, of: session, now: now, services) {
-                    beginSettlement(channel, of: session, isLinkLost: false, now: now, services)
+                if needsSettlement(flow, of: session, now: now, services) {
+                    beginSettlement(flow, of: session, isLinkLost: false, now: now, services)
                 }
-                guard isOverdue(channel, of: session, now: now, services),
+                guard isOverdue(flow, of: session, now: now, services),
                     !services.stalls.isRecovering(now: now.boot)
                 else { continue }
-                cancelWait(in: channel, of: session, using: &services)
-                let group = clients[session].channels[channel].group
+                cancelWait(in: flow, of: session, using: &services)
+                let group = clients[session].flows[flow].group
                 let leader = services.cluster.leaders[group]?.leader
                 let isLeaderless = leader.map { services.cluster.absentNodes.contains($0) } ?? true
-                giveUp(channel, of: session, isLeaderless: isLeaderless, now: now, using: &services)
+                giveUp(flow, of: session, isLeaderless: isLeaderless, now: now, using: &services)
             }
         }
-        for node in leaders where services.cluster.knows(ApplyLevel.keepalives, node) {
+        for node in leaders where services.cluster.knows(FeatureVersion.keepalives, node) {
             services.outbox.sendKeepalive(to: node)
         }
     }
@@ -54,10 +54,10 @@ extension Forwarding {
     private mutating func endUnpinnedAttempts() {
         hasEndedUnpinned = true
         for session in clients.indices {
-            for channel in clients[session].channels.indices
-            where clients[session].channels[channel].pin == nil {
-                if case .node = clients[session].channels[channel].target {
-                    clients[session].channels[channel].isOver = true
+            for flow in clients[session].flows.indices
+            where clients[session].flows[flow].pin == nil {
+                if case .node = clients[session].flows[flow].target {
+                    clients[session].flows[flow].isOver = true
                 }
             }
         }
@@ -65,11 +65,11 @@ extension Forwarding {
 
     /// Whether a pinned attempt gets no replies although its term is over, or its leader has reconnected.
     private func needsSettlement(
-        _ channel: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
+        _ flow: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
     ) -> Bool {
-        let state = clients[session].channels[channel]
+        let state = clients[session].flows[flow]
         guard let pin = state.pin, state.settlement == nil,
-            let sentAt = firstOpen(in: channel, of: session, services)?.sentAt
+            let sentAt = firstOpen(in: flow, of: session, services)?.sentAt
         else { return false }
         let leader = services.cluster.leaders[state.group]
         return
@@ -82,43 +82,43 @@ extension Forwarding {
     /// A node has the requests for a shard, and a long command delays their replies.
     mutating func noteBusy(_ group: GroupID, at node: NodeID, now: Moment) {
         for session in clients.indices {
-            guard let channel = clients[session].channel(to: group),
-                clients[session].channels[channel].target == .node(node)
-                    || clients[session].channels[channel].settlement != nil
+            guard let flow = clients[session].flow(to: group),
+                clients[session].flows[flow].target == .node(node)
+                    || clients[session].flows[flow].settlement != nil
             else { continue }
-            clients[session].channels[channel].lastReplyAt = now.boot
+            clients[session].flows[flow].lastReplyAt = now.boot
         }
     }
 
     /// A node has reconnected. It has cancelled the waits of this loop's clients, and what it said of them may be lost.
     package mutating func doubtWaits(at node: NodeID, now: Moment) {
         for session in clients.indices {
-            for channel in clients[session].channels.indices
-            where clients[session].channels[channel].target == .node(node) {
-                clients[session].channels[channel].relinkedAt = now.boot
+            for flow in clients[session].flows.indices
+            where clients[session].flows[flow].target == .node(node) {
+                clients[session].flows[flow].relinkedAt = now.boot
             }
             guard let last = clients[session].requests.indices.last,
                 clients[session].requests[last].waits,
-                let channel = clients[session].channel(to: clients[session].requests[last].group),
-                clients[session].channels[channel].target == .node(node)
+                let flow = clients[session].flow(to: clients[session].requests[last].group),
+                clients[session].flows[flow].target == .node(node)
             else { continue }
-            clients[session].channels[channel].doubtedSince = now.boot
+            clients[session].flows[flow].doubtedSince = now.boot
         }
     }
 
     private mutating func isOverdue(
-        _ channel: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
+        _ flow: Int, of session: SessionIndex, now: Moment, _ services: borrowing LoopServices
     ) -> Bool {
-        let group = clients[session].channels[channel].group
-        guard case .node(let node) = clients[session].channels[channel].target else {
+        let group = clients[session].flows[flow].group
+        guard case .node(let node) = clients[session].flows[flow].target else {
             return false
         }
         let isDeposed = services.cluster.leaders[group]?.leader.map { $0 != node } ?? false
         let deposedSince =
-            isDeposed ? clients[session].channels[channel].deposedSince ?? now.boot : nil
-        clients[session].channels[channel].deposedSince = deposedSince
-        if let settlement = clients[session].channels[channel].settlement, !settlement.isDecided {
-            let lastSign = max(settlement.startedAt, clients[session].channels[channel].lastReplyAt)
+            isDeposed ? clients[session].flows[flow].deposedSince ?? now.boot : nil
+        clients[session].flows[flow].deposedSince = deposedSince
+        if let settlement = clients[session].flows[flow].settlement, !settlement.isDecided {
+            let lastSign = max(settlement.startedAt, clients[session].flows[flow].lastReplyAt)
             return now.boot.milliseconds(since: lastSign) >= services.settings.unknownMilliseconds
         }
         for record in clients[session].requests.indices
@@ -129,11 +129,11 @@ extension Forwarding {
                 continue
             }
             // One that waits to be served may take as long as it likes, but not with a leader of the past.
-            let doubtedSince = deposedSince ?? clients[session].channels[channel].doubtedSince
+            let doubtedSince = deposedSince ?? clients[session].flows[flow].doubtedSince
             guard let since = clients[session].requests[record].waits ? doubtedSince : since
             else { continue }
             // A long reply to an earlier request may take its time.
-            let lastSign = max(since, clients[session].channels[channel].lastReplyAt)
+            let lastSign = max(since, clients[session].flows[flow].lastReplyAt)
             let silence = now.boot.milliseconds(since: lastSign)
             let patience =
                 clients[session].requests[record].byteCount / slowLinkBytesPerMillisecond
@@ -157,35 +157,35 @@ extension Forwarding {
         where services.connections[session].forwardsToPeers
             && services.connections[session].isOpen
         {
-            for channel in clients[session].channels.indices
-            where clients[session].channels[channel].target == .node(node) {
-                if clients[session].channels[channel].pin == nil
-                    || clients[session].channels[channel].settlement?.isDecided == true
+            for flow in clients[session].flows.indices
+            where clients[session].flows[flow].target == .node(node) {
+                if clients[session].flows[flow].pin == nil
+                    || clients[session].flows[flow].settlement?.isDecided == true
                     || services.settings.fault == .unknownForwardSentAgain
                     || services.settings.fault == .lostReadSentAgain
                 {
-                    giveUp(channel, of: session, now: now, using: &services)
+                    giveUp(flow, of: session, now: now, using: &services)
                 } else {
-                    beginSettlement(channel, of: session, isLinkLost: true, now: now, services)
+                    beginSettlement(flow, of: session, isLinkLost: true, now: now, services)
                 }
             }
         }
     }
 
-    /// Ends a channel's attempt without a verdict. The fate of its writes is unknown, but for one that waited to be served: the next
+    /// Ends a flow's attempt without a verdict. The fate of its writes is unknown, but for one that waited to be served: the next
     /// leader may know that it wasn't. Its reads are sent again, but not those
     /// before a write, answered or not, or before an answered read: they could see a state that is too new.
     /// Nor is a read sent again that was lost with several leaders: it may be what crashed them. While the shard `isLeaderless`, the time
     /// since a read was sent counts as its wait for a leader.
     mutating func giveUp(
-        _ channel: Int, of session: SessionIndex, isLeaderless: Bool = false, now: Moment,
+        _ flow: Int, of session: SessionIndex, isLeaderless: Bool = false, now: Moment,
         using services: inout LoopServices
     ) {
         let fault = services.settings.fault
-        let group = clients[session].channels[channel].group
-        let attempt = clients[session].channels[channel].attempt
-        clients[session].channels[channel].isOver = true
-        clients[session].channels[channel].settlement?.end()
+        let group = clients[session].flows[flow].group
+        let attempt = clients[session].flows[flow].attempt
+        clients[session].flows[flow].isOver = true
+        clients[session].flows[flow].settlement?.end()
         var open: [Int] = []
         var lastBarrier = -1
         for record in clients[session].requests.indices

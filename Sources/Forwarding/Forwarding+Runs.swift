@@ -2,7 +2,7 @@ import Primitives
 import Sessions
 import ShardState
 
-/// The fast path for pipelines: a channel is looked up once for a run of requests or replies. The state is the same as if they were handled one by one.
+/// The fast path for pipelines: a flow is looked up once for a run of requests or replies. The state is the same as if they were handled one by one.
 extension Forwarding {
     /// Sends a run of a client's new requests within its current attempt.
     ///
@@ -14,22 +14,23 @@ extension Forwarding {
     ) -> Bool {
         let sequence = services.connections[session].replies.next
         guard !services.outbox.hasLongItems, !services.connections[session].hasNoPendingReplies,
-            let channel = clients[session].channel(to: group),
-            let number = clients[session].channels[channel].number(
+            let flow = clients[session].flow(to: group),
+            let number = clients[session].flows[flow].number(
                 run, to: target, sequence: sequence)
         else { return false }
         let version = services.connections[session].version
         let tracking = AttemptTracking(
             unanswered: UInt16(clamping: services.connections[session].pendingReplyCount))
         let first = ForwardItem.request(
-            of: ChannelKey(connection: services.connections.id(of: session), group: group), number,
+            of: FlowKey(connection: services.connections.id(of: session), group: group), number,
             at: KeyLocation(slot: run[0].slot, database: run.database), version: version, .first,
             touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services),
-            clients[session].channels[channel].pin == nil ? nil : tracking)
+            clients[session].flows[flow].pin == nil ? nil : tracking)
         services.outbox.forward(
             run, bytes, first: first,
             isCompact: services.settings.compactsRuns
-                && services.cluster.directory.level >= ApplyLevel.compactRuns, to: target)
+                && services.cluster.metadata.featureVersion >= FeatureVersion.compactRuns,
+            to: target)
         let since = run.isWrite ? positions[group] ?? .zero : .zero
         clients[session].requests.forget(before: services.connections[session].replies.head)
         clients[session].requests.append(
@@ -60,7 +61,7 @@ extension Forwarding {
         of frame: Span<UInt8>, _ reader: inout ForwardReader, now: Moment,
         using services: inout LoopServices
     ) throws(DecodingFailure) -> ForwardReader.Item? {
-        while services.settings.takesShortWay,
+        while services.settings.takesFastPath,
             let end = deliverRun(at: reader.offset, of: frame, now: now, using: &services)
         {
             try reader.skip(to: end)
@@ -68,34 +69,34 @@ extension Forwarding {
         return try reader.next()
     }
 
-    /// - Returns: Where the delivered replies of one channel end; `nil` if there are none.
+    /// - Returns: Where the delivered replies of one flow end; `nil` if there are none.
     private mutating func deliverRun(
         at offset: Int, of frame: Span<UInt8>, now: Moment, using services: inout LoopServices
     ) -> Int? {
         guard var reply = ForwardFrame.WholeReply(at: offset, of: frame),
-            let session = client(reply.channel, services),
-            let channel = clients[session].channel(to: reply.channel.group),
-            !clients[session].channels[channel].isOver,
-            clients[session].channels[channel].partialReply.isEmpty
+            let session = client(reply.flow, services),
+            let flow = clients[session].flow(to: reply.flow.group),
+            !clients[session].flows[flow].isOver,
+            clients[session].flows[flow].partialReply.isEmpty
         else { return nil }
         clients[session].requests.forget(before: services.connections[session].replies.head)
         var record = clients[session].requests.indices.lowerBound
         var end: Int?
         while clients[session].requests.isSent(
-            record, as: reply.number, to: reply.channel.group,
+            record, as: reply.number, to: reply.flow.group,
             for: services.connections[session].replies.head),
             services.connections.deliverInTurn(frame.extracting(reply.bytes), to: session)
         {
             (end, record) = (reply.bytes.upperBound, record &+ 1)
             if reply.advance(in: frame) { continue }
             guard let next = ForwardFrame.WholeReply(at: reply.bytes.upperBound, of: frame),
-                next.channel == reply.channel
+                next.flow == reply.flow
             else { break }
             reply = next
         }
         guard end != nil else { return nil }
         services.connections.endDeliveries(to: session)
-        clients[session].channels[channel].lastReplyAt = now.boot
+        clients[session].flows[flow].lastReplyAt = now.boot
         let last = clients[session].requests[record - 1].sequence
         clients[session].requests.forget(before: last)
         return end

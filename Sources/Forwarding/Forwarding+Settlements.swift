@@ -8,21 +8,21 @@ import ShardState
 extension Forwarding {
     // MARK: Before a failure
 
-    /// Sends the channel's unanswered reads since its last write once more, to be logged ahead of the write that follows. Without
+    /// Sends the flow's unanswered reads since its last write once more, to be logged ahead of the write that follows. Without
     /// receipts they could be neither answered nor repeated once that write is done.
     @inline(never)
     mutating func sendShadowReads(
-        in channel: Int, for requester: Requester, using services: inout LoopServices
+        in flow: Int, for requester: Requester, using services: inout LoopServices
     ) {
         let session = requester.session
-        let reads = exchange(&clients[session].channels[channel].readsSinceWrite, with: .init())
+        let reads = exchange(&clients[session].flows[flow].readsSinceWrite, with: .init())
         guard !services.connections[session].hasNoPendingReplies,
             services.settings.fault != .noShadowReads
         else { return }
         let (group, target) = (
-            clients[session].channels[channel].group, clients[session].channels[channel].target
+            clients[session].flows[flow].group, clients[session].flows[flow].target
         )
-        let key = ChannelKey(connection: services.connections.id(of: session), group: group)
+        let key = FlowKey(connection: services.connections.id(of: session), group: group)
         let indices = clients[session].requests.indices
         let first = clients[session].requests.index(of: reads.firstSequence) ?? indices.lowerBound
         for index in first..<indices.upperBound {
@@ -43,18 +43,18 @@ extension Forwarding {
 
     /// Ends a pinned attempt, and begins to find out what became of its unanswered requests.
     mutating func beginSettlement(
-        _ channel: Int, of session: SessionIndex, isLinkLost: Bool, now: Moment,
+        _ flow: Int, of session: SessionIndex, isLinkLost: Bool, now: Moment,
         _ services: borrowing LoopServices
     ) {
-        clients[session].channels[channel].isOver = true
-        guard clients[session].channels[channel].settlement == nil else {
-            if isLinkLost { clients[session].channels[channel].settlement?.isLinkLost = true }
+        clients[session].flows[flow].isOver = true
+        guard clients[session].flows[flow].settlement == nil else {
+            if isLinkLost { clients[session].flows[flow].settlement?.isLinkLost = true }
             return
         }
-        guard firstOpen(in: channel, of: session, services) != nil else { return }
-        clients[session].channels[channel].settlement = Settlement(
+        guard firstOpen(in: flow, of: session, services) != nil else { return }
+        clients[session].flows[flow].settlement = Settlement(
             isLinkLost: isLinkLost, now: now.boot)
-        settling[clients[session].channels[channel].group, default: []].append(
+        settling[clients[session].flows[flow].group, default: []].append(
             services.connections.reference(to: session))
     }
 
@@ -69,29 +69,29 @@ extension Forwarding {
         var remaining: [SessionReference] = []
         for reference in settling[group] ?? [] {
             guard let session = services.connections.session(reference),
-                let channel = clients[session].channel(to: group),
-                clients[session].channels[channel].settlement?.isDecided == false,
-                let pin = clients[session].channels[channel].pin,
-                let first = firstOpen(in: channel, of: session, services)
+                let flow = clients[session].flow(to: group),
+                clients[session].flows[flow].settlement?.isDecided == false,
+                let pin = clients[session].flows[flow].pin,
+                let first = firstOpen(in: flow, of: session, services)
             else { continue }
             remaining.append(reference)
             guard
-                clients[session].channels[channel].settlement?.shouldAsk(
+                clients[session].flows[flow].settlement?.shouldAsk(
                     target, in: term, now: now.boot) == true
             else { continue }
             let query = SettleQuery(pin: pin, firstNumber: first.number.number).encode()
             services.outbox.forward(
-                .settle(ChannelKey(connection: services.connections.id(of: session), group: group)),
+                .settle(FlowKey(connection: services.connections.id(of: session), group: group)),
                 query.span, to: target)
         }
         settling[group] = remaining.isEmpty ? nil : remaining
     }
 
-    /// The channel's oldest request that was sent and is not answered.
-    func firstOpen(in channel: Int, of session: SessionIndex, _ services: borrowing LoopServices)
+    /// The flow's oldest request that was sent and is not answered.
+    func firstOpen(in flow: Int, of session: SessionIndex, _ services: borrowing LoopServices)
         -> (number: ForwardNumber, sentAt: Instant)?
     {
-        let group = clients[session].channels[channel].group
+        let group = clients[session].flows[flow].group
         for record in clients[session].requests.indices
         where clients[session].requests[record].group == group
             && isUnanswered(record, of: session, services)
@@ -107,32 +107,32 @@ extension Forwarding {
 
     @inline(never)
     mutating func receive(
-        _ part: ReceiptPart, for key: ChannelKey, from node: NodeID, now: Moment,
+        _ part: ReceiptPart, for key: FlowKey, from node: NodeID, now: Moment,
         _ services: borrowing LoopServices
     ) {
         guard let session = client(key, services),
-            let channel = clients[session].channel(to: key.group),
-            clients[session].channels[channel].pin?.attempt == part.attempt
+            let flow = clients[session].flow(to: key.group),
+            clients[session].flows[flow].pin?.attempt == part.attempt
         else { return }
-        clients[session].channels[channel].lastReplyAt = now.boot
-        clients[session].channels[channel].settlement?.receive(part, from: node, now: now.boot)
+        clients[session].flows[flow].lastReplyAt = now.boot
+        clients[session].flows[flow].settlement?.receive(part, from: node, now: now.boot)
     }
 
     @inline(never)
     mutating func apply(
-        _ verdict: Verdict, to key: ChannelKey, now: Moment, using services: inout LoopServices
+        _ verdict: Verdict, to key: FlowKey, now: Moment, using services: inout LoopServices
     ) {
         guard let session = client(key, services),
-            let channel = clients[session].channel(to: key.group),
-            clients[session].channels[channel].pin?.attempt == verdict.attempt,
-            let verdict = clients[session].channels[channel].settlement?.decide(by: verdict)
+            let flow = clients[session].flow(to: key.group),
+            clients[session].flows[flow].pin?.attempt == verdict.attempt,
+            let verdict = clients[session].flows[flow].settlement?.decide(by: verdict)
         else { return }
-        let logsMessages = services.cluster.directory.level >= ApplyLevel.loggedMessages
+        let logsMessages = services.cluster.metadata.featureVersion >= FeatureVersion.loggedMessages
         var (records, sent): ([Int], [Verdict.Sent]) = ([], [])
         for index in clients[session].requests.indices {
             let record = clients[session].requests[index]
             guard record.group == key.group, case .sent(let number, _) = record.state,
-                number.attempt == clients[session].channels[channel].attempt
+                number.attempt == clients[session].flows[flow].attempt
             else { continue }
             records.append(index)
             sent.append(
@@ -169,8 +169,8 @@ extension Forwarding {
             case .cutOff: cutOff(record, of: session, using: &services)
             }
         }
-        if clients[session].channels[channel].settlement?.isLinkLost == true {
-            giveUp(channel, of: session, now: now, using: &services)
+        if clients[session].flows[flow].settlement?.isLinkLost == true {
+            giveUp(flow, of: session, now: now, using: &services)
         }
     }
 

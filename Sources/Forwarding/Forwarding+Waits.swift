@@ -24,14 +24,14 @@ extension Forwarding {
         where clients[session].requests[record].waits && isUnanswered(record, of: session, services)
         {
             let group = clients[session].requests[record].group
-            guard let channel = clients[session].channel(to: group),
+            guard let flow = clients[session].flow(to: group),
                 case .sent = clients[session].requests[record].state
             else { continue }
             services.outbox.forward(
                 .unblock(
-                    ChannelKey(connection: services.connections.id(of: session), group: group),
+                    FlowKey(connection: services.connections.id(of: session), group: group),
                     ending),
-                Span<UInt8>(), to: clients[session].channels[channel].target)
+                Span<UInt8>(), to: clients[session].flows[flow].target)
             return true
         }
         return false
@@ -42,19 +42,19 @@ extension Forwarding {
         guard let record = clients[session].requests.indices.last,
             isUnanswered(record, of: session, services),
             case .sent = clients[session].requests[record].state,
-            let channel = clients[session].channel(to: clients[session].requests[record].group)
+            let flow = clients[session].flow(to: clients[session].requests[record].group)
         else { return }
-        cancelWait(in: channel, of: session, using: &services)
+        cancelWait(in: flow, of: session, using: &services)
     }
 
     func cancelWait(
-        in channel: Int, of session: SessionIndex, using services: inout LoopServices
+        in flow: Int, of session: SessionIndex, using services: inout LoopServices
     ) {
-        let target = clients[session].channels[channel].target
+        let target = clients[session].flows[flow].target
         if case .here = target { return }
-        let key = ChannelKey(
+        let key = FlowKey(
             connection: services.connections.id(of: session),
-            group: clients[session].channels[channel].group)
+            group: clients[session].flows[flow].group)
         services.outbox.forward(.unblock(key, .gone), Span<UInt8>(), to: target)
     }
 

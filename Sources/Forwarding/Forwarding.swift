@@ -11,17 +11,17 @@ import ShardState
 ///
 /// What one client asks of one shard is done in the order in which it was asked, and never twice: a request is sent
 /// again only when its shard certainly did not do it. The other half, requests that come from other loops and nodes,
-/// is ``IncomingChannels``.
+/// is ``IncomingFlows``.
 package struct Forwarding: ~Copyable {
-    /// The unanswered requests and the channels of a client of this loop.
+    /// The unanswered requests and the flows of a client of this loop.
     struct Client {
         var requests = UnansweredRequests()
-        var channels: [OutgoingChannel] = []
+        var flows: [OutgoingFlow] = []
         /// How many requests are resent at once after a detour; 0 for all.
         var resendLimit: Int32 = 0
 
-        func channel(to group: GroupID) -> Int? {
-            channels.firstIndex { $0.group == group }
+        func flow(to group: GroupID) -> Int? {
+            flows.firstIndex { $0.group == group }
         }
     }
 
@@ -32,7 +32,7 @@ package struct Forwarding: ~Copyable {
     var lastOverdueCheckAt = Instant.zero
     /// ``LeaderTable/changeCount`` at that time.
     var seenLeaderChanges = 0
-    /// Whether the attempts from before ``ApplyLevel/failover`` have been ended.
+    /// Whether the attempts from before ``FeatureVersion/failover`` have been ended.
     var hasEndedUnpinned = false
     /// Clients that wait for a verdict, by shard.
     package var settling = SortedMap<GroupID, [SessionReference]>()
@@ -43,7 +43,7 @@ package struct Forwarding: ~Copyable {
     /// The last applied index that each shard's leader has reported.
     private(set) var positions = SortedMap<GroupID, LogIndex>()
     private var pinCount: UInt64 = 0
-    /// Set when refused requests have gone to another channel, which may have had its turn to resend.
+    /// Set when refused requests have gone to another flow, which may have had its turn to resend.
     package var hasRerouted = false
 
     package init() {}
@@ -65,22 +65,22 @@ package struct Forwarding: ~Copyable {
         using services: borrowing LoopServices
     ) -> Bool {
         let session = requester.session
-        guard let channel = clients[session].channel(to: group) else {
+        guard let flow = clients[session].flow(to: group) else {
             if group.isChild, requester.sequence == nil, hasSentToParent(session, services) {
                 return false
             }
-            clients[session].channels.append(OutgoingChannel(group: group, target: target))
+            clients[session].flows.append(OutgoingFlow(group: group, target: target))
             return true
         }
-        if clients[session].channels[channel].isOver
-            || clients[session].channels[channel].target != target
+        if clients[session].flows[flow].isOver
+            || clients[session].flows[flow].target != target
         {
             if requester.sequence == nil,
                 !services.connections[session].hasNoPendingReplies
             {
                 return false
             }
-            clients[session].channels[channel].begin(to: target)
+            clients[session].flows[flow].begin(to: target)
         }
         return true
     }
@@ -93,11 +93,11 @@ package struct Forwarding: ~Copyable {
     ) -> Bool {
         let session = requester.session
         guard !services.connections[session].hasNoPendingReplies,
-            let channel = clients[session].channel(to: group)
+            let flow = clients[session].flow(to: group)
         else { return false }
-        return clients[session].channels[channel].readsSinceWrite.isLong(
+        return clients[session].flows[flow].readsSinceWrite.isLong(
             byteLimit: services.settings.partByteCount)
-            && firstOpen(in: channel, of: session, services) != nil
+            && firstOpen(in: flow, of: session, services) != nil
     }
 
     /// Sends a request to where its shard is led, after ``beginRequest(of:to:at:using:)`` has returned
@@ -108,37 +108,37 @@ package struct Forwarding: ~Copyable {
         using services: inout LoopServices
     ) {
         let session = requester.session
-        guard let channel = clients[session].channel(to: group) else { return }
+        guard let flow = clients[session].flow(to: group) else { return }
         if services.connections[session].hasNoPendingReplies {
             services.connections[session].forwardedByteCount = 0
         }
         services.connections[session].forwardedByteCount += request.bytes.count
         services.statistics.forwards += 1
-        let number = clients[session].channels[channel].nextNumber()
-        if isWrite { clients[session].channels[channel].hasWrittenElsewhere = true }
-        let target = clients[session].channels[channel].target
-        if number.number == 0 { pin(channel, of: session, services) }
+        let number = clients[session].flows[flow].nextNumber()
+        if isWrite { clients[session].flows[flow].hasWrittenElsewhere = true }
+        let target = clients[session].flows[flow].target
+        if number.number == 0 { pin(flow, of: session, services) }
         var tracking: AttemptTracking?
-        if let pin = clients[session].channels[channel].pin {
+        if let pin = clients[session].flows[flow].pin {
             tracking = AttemptTracking(
                 unanswered: UInt16(clamping: services.connections[session].pendingReplyCount),
                 pin: number.number == 0 ? pin : nil)
             if !isWrite {
-                clients[session].channels[channel].readsSinceWrite.add(
+                clients[session].flows[flow].readsSinceWrite.add(
                     sequence: requester.sequence ?? services.connections[session].replies.next,
                     byteCount: request.bytes.count)
-            } else if !clients[session].channels[channel].readsSinceWrite.isEmpty {
-                sendShadowReads(in: channel, for: requester, using: &services)
+            } else if !clients[session].flows[flow].readsSinceWrite.isEmpty {
+                sendShadowReads(in: flow, for: requester, using: &services)
             }
         }
         let item = ForwardItem.request(
-            of: ChannelKey(connection: services.connections.id(of: session), group: group),
+            of: FlowKey(connection: services.connections.id(of: session), group: group),
             number, at: location, version: services.connections[session].version,
             occasion ?? requester.formerWait.map { .again($0) }
                 ?? (services.connections[session].carriesSubrequests ? .subrequest : .first),
             touchesKeys: services.touchesKeys(session) || !target.knowsNoTouch(services), tracking)
         if request.bytes.count > services.settings.partByteCount, case .node(let node) = target,
-            services.cluster.knows(ApplyLevel.parts, node),
+            services.cluster.knows(FeatureVersion.parts, node),
             services.executor.table.mayTravelInParts(request)
         {
             let array = services.array(of: request)
@@ -164,12 +164,12 @@ package struct Forwarding: ~Copyable {
     /// Binds a new attempt at another node to the term that it is known to lead.
     @inline(never)
     private mutating func pin(
-        _ channel: Int, of session: SessionIndex, _ services: borrowing LoopServices
+        _ flow: Int, of session: SessionIndex, _ services: borrowing LoopServices
     ) {
-        guard case .node(let node) = clients[session].channels[channel].target,
-            services.cluster.directory.level >= ApplyLevel.failover,
-            services.cluster.knows(ApplyLevel.failover, node),
-            let term = services.cluster.leaders[clients[session].channels[channel].group]?.term
+        guard case .node(let node) = clients[session].flows[flow].target,
+            services.cluster.metadata.featureVersion >= FeatureVersion.failover,
+            services.cluster.knows(FeatureVersion.failover, node),
+            let term = services.cluster.leaders[clients[session].flows[flow].group]?.term
         else { return }
         // A random start with room to count keeps the attempts of all loops and processes apart.
         let own = services.outbox.ownAddress
@@ -178,7 +178,7 @@ package struct Forwarding: ~Copyable {
                 own.incarnation ^ SplitMix64.mix(own.origin.node.rawValue) ^ UInt64(own.origin.loop)
             ) >> 1
         pinCount += 1
-        clients[session].channels[channel].pin = AttemptPin(attempt: start + pinCount, term: term)
+        clients[session].flows[flow].pin = AttemptPin(attempt: start + pinCount, term: term)
     }
 
     /// Takes note of a request that a shard of this loop has accepted.
@@ -215,9 +215,9 @@ package struct Forwarding: ~Copyable {
     /// Forgets a client that is gone, and tells all loops and nodes to which it has sent requests.
     package mutating func close(_ session: SessionIndex, using services: inout LoopServices) {
         let connection = services.connections.id(of: session)
-        for channel in clients[session].channels {
-            if case .here = channel.target { continue }
-            services.outbox.forward(.closed(connection), Span<UInt8>(), to: channel.target)
+        for flow in clients[session].flows {
+            if case .here = flow.target { continue }
+            services.outbox.forward(.closed(connection), Span<UInt8>(), to: flow.target)
         }
         clients[session] = Client()
     }
@@ -257,17 +257,18 @@ package struct Forwarding: ~Copyable {
                 refuse(key, from: number, isDetour: true, now: now, using: &services)
             case .refusal(let key, let number):
                 refuse(key, from: number, now: now, using: &services)
-            case .waits(let key, let number, let waiter, let request):
+            case .waits(let key, let number, let blockedClient, let request):
                 guard let session = client(key, services),
                     let record = record(of: session, key.group, number, services)
                 else { continue }
                 clients[session].requests.noteWaiting(
-                    frame.body.span.extracting(request), as: waiter > 0 ? waiter : nil, at: record,
+                    frame.body.span.extracting(request),
+                    as: blockedClient > 0 ? blockedClient : nil, at: record,
                     now: now.boot)
                 services.connections.noteWaiting(
                     session, for: clients[session].requests[record].sequence,
                     into: &services.outbox)
-            case .sharded(let channel, let database, let key, let sharding):
+            case .sharded(let flow, let database, let key, let sharding):
                 let bytes = frame.body.span
                 if let sharding = StreamSharding(bytes.extracting(sharding)) {
                     services.cluster.shardedStreams.learn(
@@ -278,10 +279,10 @@ package struct Forwarding: ~Copyable {
                     services.statistics.badFrames += 1
                     continue
                 }
-                if let session = client(channel, services),
-                    let channel = clients[session].channel(to: channel.group)
+                if let session = client(flow, services),
+                    let flow = clients[session].flow(to: flow.group)
                 {
-                    clients[session].channels[channel].goesOnAtOnce = true
+                    clients[session].flows[flow].goesOnAtOnce = true
                 }
             case .verdict(let key, let bytes):
                 apply(
@@ -295,7 +296,7 @@ package struct Forwarding: ~Copyable {
                 var reader = ByteReader(frame.body, in: bytes)
                 positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
             case .batchReply(_, let bytes): batchReplies.append(bytes)
-            case .request, .part, .closed, .unblock, .wishes, .keepalive, .hold, .settle, .batch:
+            case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch:
                 services.statistics.badFrames += 1
             }
         }
@@ -303,43 +304,43 @@ package struct Forwarding: ~Copyable {
     }
 
     private mutating func take(
-        _ bytes: Span<UInt8>, before: UInt32, after: Int, of key: ChannelKey,
+        _ bytes: Span<UInt8>, before: UInt32, after: Int, of key: FlowKey,
         _ number: ForwardNumber,
         now: Moment, using services: inout LoopServices
     ) {
         guard let session = client(key, services),
-            let channel = clients[session].channel(to: key.group),
-            case let oldest = oldestUnanswered(of: session, channel: channel, services),
+            let flow = clients[session].flow(to: key.group),
+            case let oldest = oldestUnanswered(of: session, flow: flow, services),
             let record = record(of: session, key.group, number, from: oldest, services)
         else { return }
         // An earlier read may have been answered from its shadow, which is newer than this.
-        if clients[session].channels[channel].isOver,
-            clients[session].channels[channel].settlement?.isDecided == true,
+        if clients[session].flows[flow].isOver,
+            clients[session].flows[flow].settlement?.isDecided == true,
             !clients[session].requests[record].isWrite
         {
             return
         }
         // The reply to an earlier request may be lost, whatever comes behind it.
         if record == oldest || before > 0 || after > 0 {
-            clients[session].channels[channel].lastReplyAt = now.boot
+            clients[session].flows[flow].lastReplyAt = now.boot
         }
         if before == 0 {
-            clients[session].channels[channel].partialReply = []
+            clients[session].flows[flow].partialReply = []
             if after > 0 {
-                clients[session].channels[channel].partialReply.reserveCapacity(bytes.count + after)
+                clients[session].flows[flow].partialReply.reserveCapacity(bytes.count + after)
                 services.connections.noteArriving(byteCount: bytes.count + after, for: session)
             }
         }
         // A chunk before this one is lost.
-        let received = clients[session].channels[channel].partialReply.count
+        let received = clients[session].flows[flow].partialReply.count
         guard ForwardFrame.position(received) == before else { return }
         if before > 0 || after > 0 {
             services.connections.noteArriving(byteCount: 0, for: session)
-            clients[session].channels[channel].partialReply.append(copying: bytes)
+            clients[session].flows[flow].partialReply.append(copying: bytes)
         }
         guard after == 0 else { return }
         var partial: [UInt8] = []
-        swap(&partial, &clients[session].channels[channel].partialReply)
+        swap(&partial, &clients[session].flows[flow].partialReply)
         let arrivedByteCount = partial.count
         defer {
             if before > 0 {
@@ -357,7 +358,7 @@ package struct Forwarding: ~Copyable {
         services.endReply(reply)
     }
 
-    func client(_ key: ChannelKey, _ services: borrowing LoopServices) -> SessionIndex? {
+    func client(_ key: FlowKey, _ services: borrowing LoopServices) -> SessionIndex? {
         guard let session = services.connections.session(key.connection) else { return nil }
         return services.connections[session].usesForwarding ? session : nil
     }
@@ -385,15 +386,15 @@ package struct Forwarding: ~Copyable {
             clients[session].requests[record].sequence)
     }
 
-    /// The first record of the channel's shard that is not answered, or the end of the records.
+    /// The first record of the flow's shard that is not answered, or the end of the records.
     private mutating func oldestUnanswered(
-        of session: SessionIndex, channel: Int, _ services: borrowing LoopServices
+        of session: SessionIndex, flow: Int, _ services: borrowing LoopServices
     ) -> Int {
         clients[session].requests.forget(before: services.connections[session].replies.head)
         let (all, group) = (
-            clients[session].requests.indices, clients[session].channels[channel].group
+            clients[session].requests.indices, clients[session].flows[flow].group
         )
-        let known = clients[session].channels[channel].answeredEnd
+        let known = clients[session].flows[flow].answeredEnd
         var start = all.lowerBound
         if known > services.connections[session].replies.head {
             start = clients[session].requests.index(of: known) ?? start
@@ -402,7 +403,7 @@ package struct Forwarding: ~Copyable {
         where clients[session].requests[record].group == group
             && isUnanswered(record, of: session, services)
         {
-            clients[session].channels[channel].answeredEnd =
+            clients[session].flows[flow].answeredEnd =
                 clients[session].requests[record].sequence
             return record
         }
@@ -412,19 +413,19 @@ package struct Forwarding: ~Copyable {
     // MARK: Refusals
 
     private mutating func refuse(
-        _ key: ChannelKey, from number: ForwardNumber, isDetour: Bool = false, now: Moment,
+        _ key: FlowKey, from number: ForwardNumber, isDetour: Bool = false, now: Moment,
         using services: inout LoopServices
     ) {
         guard let session = client(key, services),
-            let channel = clients[session].channel(to: key.group),
-            clients[session].channels[channel].attempt == number.attempt
+            let flow = clients[session].flow(to: key.group),
+            clients[session].flows[flow].attempt == number.attempt
         else { return }
-        clients[session].channels[channel].isOver = true
-        if isDetour { clients[session].channels[channel].hasDetour = true }
+        clients[session].flows[flow].isOver = true
+        if isDetour { clients[session].flows[flow].hasDetour = true }
         let pause =
-            clients[session].channels[channel].goesOnAtOnce || isDetour ? 0 : retryMilliseconds
-        clients[session].channels[channel].goesOnAtOnce = false
-        clients[session].channels[channel].retryAt = now.boot.advanced(milliseconds: pause)
+            clients[session].flows[flow].goesOnAtOnce || isDetour ? 0 : retryMilliseconds
+        clients[session].flows[flow].goesOnAtOnce = false
+        clients[session].flows[flow].retryAt = now.boot.advanced(milliseconds: pause)
         for record in clients[session].requests.indices {
             guard case .sent(let sent, _) = clients[session].requests[record].state,
                 sent.attempt == number.attempt, sent.number >= number.number,
@@ -446,14 +447,14 @@ package struct Forwarding: ~Copyable {
         guard let record = clients[session].requests.index(of: ticket.sequence) else {
             return false
         }
-        if let channel = clients[session].channel(to: clients[session].requests[record].group) {
-            clients[session].channels[channel].isOver = true
+        if let flow = clients[session].flow(to: clients[session].requests[record].group) {
+            clients[session].flows[flow].isOver = true
             if isDetour {
-                (clients[session].channels[channel].hasDetour, hasRerouted) = (true, true)
+                (clients[session].flows[flow].hasDetour, hasRerouted) = (true, true)
             }
             // A wait for a borrowed key ends with each loan.
             if services.cluster.hasHadRules, clients[session].requests[record].waitsSince != nil {
-                clients[session].channels[channel].retryAt = now.boot.advanced(
+                clients[session].flows[flow].retryAt = now.boot.advanced(
                     milliseconds: retryMilliseconds)
             }
         }
@@ -488,12 +489,12 @@ package struct Forwarding: ~Copyable {
     private func child(
         of record: Int, of session: SessionIndex, _ services: borrowing LoopServices
     ) -> GroupID? {
-        let group = services.cluster.directory.shard(
+        let group = services.cluster.metadata.shard(
             of: clients[session].requests[record].location.slot)
         return group == clients[session].requests[record].group ? nil : group
     }
 
-    /// Gives refused requests to the channels of the shards that have their slots now: all at once, so that they stay in order.
+    /// Gives refused requests to the flows of the shards that have their slots now: all at once, so that they stay in order.
     ///
     /// - Returns: The others.
     private mutating func passToChildren(
@@ -507,13 +508,13 @@ package struct Forwarding: ~Copyable {
                 continue
             }
             clients[session].requests.set(group: child, at: record)
-            if let known = clients[session].channel(to: child) {
-                clients[session].channels[known].answeredEnd = 0
+            if let known = clients[session].flow(to: child) {
+                clients[session].flows[known].answeredEnd = 0
                 continue
             }
-            var channel = OutgoingChannel(group: child, target: target)
-            channel.isOver = true
-            clients[session].channels.append(channel)
+            var flow = OutgoingFlow(group: child, target: target)
+            flow.isOver = true
+            clients[session].flows.append(flow)
         }
         return staying
     }
@@ -527,15 +528,15 @@ package struct Forwarding: ~Copyable {
         return taken
     }
 
-    package func channelCount(of session: SessionIndex) -> Int { clients[session].channels.count }
+    package func flowCount(of session: SessionIndex) -> Int { clients[session].flows.count }
 
-    /// The requests of a channel that are to be sent again now, in order: all that are not answered, once all
+    /// The requests of a flow that are to be sent again now, in order: all that are not answered, once all
     /// of them were refused and the leader may be asked again. Those that have waited too long for a leader
     /// are answered with an error.
     package mutating func requestsToResend(
-        of session: SessionIndex, _ channel: Int, now: Moment, using services: inout LoopServices
+        of session: SessionIndex, _ flow: Int, now: Moment, using services: inout LoopServices
     ) -> [UnansweredRequests.Record] {
-        let group = clients[session].channels[channel].group
+        let group = clients[session].flows[flow].group
         var refused: [Int] = []
         var isBlocked = false
         var since = now.boot
@@ -559,14 +560,14 @@ package struct Forwarding: ~Copyable {
             }
             return []
         }
-        if services.cluster.hasHadRules || clients[session].channels[channel].hasDetour,
-            !reroute(refused, in: channel, of: session, now: now, using: &services)
+        if services.cluster.hasHadRules || clients[session].flows[flow].hasDetour,
+            !reroute(refused, in: flow, of: session, now: now, using: &services)
         {
             return []
         }
         refused = passToChildren(
-            refused, of: session, from: clients[session].channels[channel].target, services)
-        if refused.isEmpty || now.boot < clients[session].channels[channel].retryAt { return [] }
+            refused, of: session, from: clients[session].flows[flow].target, services)
+        if refused.isEmpty || now.boot < clients[session].flows[flow].retryAt { return [] }
         guard
             now.boot.milliseconds(since: since) >= services.leaderPatience(of: session)
                 || now.boot.milliseconds(since: first) >= services.settings.unknownMilliseconds,

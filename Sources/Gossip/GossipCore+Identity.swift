@@ -1,6 +1,6 @@
 import Primitives
 
-/// Tells a copied data folder (two live processes with one id) from a restart.
+/// Tells a copied data directory (two live processes with one id) from a restart.
 extension GossipCore {
     /// Handles a packet with this node's own id as its sender.
     mutating func receiveFromOwnIdentity(

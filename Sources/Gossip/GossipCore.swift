@@ -41,7 +41,7 @@ package struct GossipCore: Sendable {
     var nextDeadRetryAt: Instant
     var nextSweepAt: Instant
 
-    /// Packets that were damaged, of another version, or from another node than the link's.
+    /// Packets that were corrupt, of another version, or from another node than the link's.
     package internal(set) var malformedCount = 0
     /// Packets and news of another cluster.
     package internal(set) var foreignCount = 0
@@ -117,7 +117,7 @@ package struct GossipCore: Sendable {
         seeds.first { $0.address == address }?.node
     }
 
-    /// Whether another live process has this node's id: its data folder was copied. A restart doesn't
+    /// Whether another live process has this node's id: its data directory was copied. A restart doesn't
     /// count, since the other process must answer now.
     package var hasDuplicateIdentity: Bool { duplicate != nil }
 
@@ -139,7 +139,7 @@ package struct GossipCore: Sendable {
         }
     }
 
-    /// The node has applied the directory up to `epoch`; a lower one than before changes nothing.
+    /// The node has applied the metadata up to `epoch`; a lower one than before changes nothing.
     package mutating func setTopologyEpoch(_ epoch: UInt64) {
         me.topologyEpoch = max(me.topologyEpoch, epoch)
     }

@@ -6,7 +6,7 @@ package struct GossipMember: Equatable, Sendable {
     package var addresses: AdvertisedAddresses
     package var incarnation: UInt64
     package var status: MemberStatus
-    /// The highest epoch of the directory that the node was heard to have applied.
+    /// The highest epoch of the metadata that the node was heard to have applied.
     package var topologyEpoch: UInt64
     /// When ``status`` was last changed here.
     package var since: Instant

@@ -1,4 +1,4 @@
-/// The limits of documents, paths and replies. Writes are refused by them, so a change needs a new apply level.
+/// The limits of documents, paths and replies. Writes are refused by them, so a change needs a new feature version.
 package enum JSONLimits {
     /// How deeply arrays and objects may be nested in a document.
     package static let depth = 128

@@ -14,8 +14,8 @@ struct BatchReader {
         var isIntact: Bool
 
         /// What is wrong with a record that is not intact.
-        var damage: Damage {
-            Damage(
+        var corruption: Corruption {
+            Corruption(
                 range: offset..<body.upperBound, what: "a record with a wrong checksum",
                 group: head.group)
         }
@@ -23,44 +23,44 @@ struct BatchReader {
 
     struct Batch {
         var header: BatchHeader
-        /// The records with intact heads, up to the first damaged one.
+        /// The records with intact heads, up to the first corrupt one.
         var records: [Record]
         /// What is wrong after them, where the batch should have ended or gone on.
-        var rest: Damage?
+        var rest: Corruption?
 
         /// The first thing that is wrong.
-        var damage: Damage? { records.first { !$0.isIntact }?.damage ?? rest }
+        var corruption: Corruption? { records.first { !$0.isIntact }?.corruption ?? rest }
     }
 
-    struct Damage: Error {
-        /// Where the damage is; up to the end of the batch or the segment when its length is not known.
+    struct Corruption: Error {
+        /// Where the corruption is; up to the end of the batch or the segment when its length is not known.
         var range: Range<Int>
         var what: String
-        /// The record's group, when only the body of a record is damaged.
+        /// The record's group, when only the body of a record is corrupt.
         var group: GroupID?
     }
 
     /// The batch at `offset`, all of it intact; `number` is what it must be numbered, where that is known.
-    func batch(at offset: Int, limit: Int, number: UInt64?) throws(Damage) -> Batch {
+    func batch(at offset: Int, limit: Int, number: UInt64?) throws(Corruption) -> Batch {
         let batch = try readableBatch(at: offset, limit: limit, number: number)
-        if let damage = batch.damage { throw damage }
+        if let corruption = batch.corruption { throw corruption }
         return batch
     }
 
     /// The batch at `offset`, of which only the header need be intact.
-    func readableBatch(at offset: Int, limit: Int, number: UInt64?) throws(Damage) -> Batch {
+    func readableBatch(at offset: Int, limit: Int, number: UInt64?) throws(Corruption) -> Batch {
         guard let header = header(at: offset) else {
-            throw Damage(range: offset..<limit, what: "no batch header")
+            throw Corruption(range: offset..<limit, what: "no batch header")
         }
         guard header.batchByteCount >= BatchHeader.byteCount, header.end <= limit,
             header.batchByteCount % 8 == 0
         else {
-            throw Damage(
+            throw Corruption(
                 range: offset..<limit,
                 what: "a batch of \(header.batchByteCount) bytes, \(limit - offset) left")
         }
         if let number, header.number != number {
-            throw Damage(
+            throw Corruption(
                 range: offset..<header.end,
                 what: "batch \(header.number) in the place of \(number)")
         }
@@ -70,7 +70,7 @@ struct BatchReader {
         for _ in 0..<header.recordCount {
             guard let head = RecordHead(at: position, of: bytes, limit: header.end, seed: seed)
             else {
-                let rest = Damage(range: position..<header.end, what: "a bad record head")
+                let rest = Corruption(range: position..<header.end, what: "a bad record head")
                 return Batch(header: header, records: records, rest: rest)
             }
             let body =
@@ -84,7 +84,7 @@ struct BatchReader {
             position = body.upperBound
         }
         guard header.end - position < 8, bytes[position..<header.end].allSatisfy({ $0 == 0 }) else {
-            let rest = Damage(range: position..<header.end, what: "a bad end of a batch")
+            let rest = Corruption(range: position..<header.end, what: "a bad end of a batch")
             return Batch(header: header, records: records, rest: rest)
         }
         return Batch(header: header, records: records)

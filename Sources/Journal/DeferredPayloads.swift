@@ -18,7 +18,7 @@ package struct DeferredPayloads: Equatable, Sendable {
         package let first: LogIndex
         fileprivate let locations: [Location]
 
-        package var file: JournalFile { .segment(locations[0].segment) }
+        package var file: WALFile { .segment(locations[0].segment) }
         package var request: SnapshotRequest { .load(file, ranges: locations.map(\.bytes)) }
 
         /// `nil` unless `bytes` are what recovery has seen.

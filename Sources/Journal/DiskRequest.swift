@@ -1,4 +1,4 @@
-/// What a disk thread does for a journal, strictly in the order given.
+/// What a disk thread does for a WAL, strictly in the order given.
 package enum DiskRequest: Equatable, Sendable {
     /// Begins to make a zero-filled segment file; the file and its directory are synced. Completes when
     /// that is begun: whether the file was made, or had no room, is reported separately.
@@ -12,10 +12,10 @@ package enum DiskRequest: Equatable, Sendable {
     /// Gives back the disk's blocks behind an offset of a segment that nothing is written to there any more. The file keeps
     /// its length, and has zeros there; nothing is lost when the file system can't do it.
     case trim(segment: UInt64, from: Int)
-    /// Replaces the journal's head, atomically and durably. There may be no room for it.
+    /// Replaces the WAL's head, atomically and durably. There may be no room for it.
     case writeHead([UInt8])
     /// Removes a file. It is no error if it is not there.
-    case remove(JournalFile)
+    case remove(WALFile)
 }
 
 /// How a ``DiskRequest`` ended. A failed one is never repeated: it ends the process (docs/decisions/0004).

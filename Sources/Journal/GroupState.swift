@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a journal remembers of a replica, except the entries. A checkpoint holds it.
+/// What a WAL remembers of a replica, except the entries. A checkpoint holds it.
 struct GroupState: Equatable, Sendable {
     let replica: ReplicaID
     let initialConfiguration: Configuration
@@ -44,8 +44,8 @@ struct GroupState: Equatable, Sendable {
     /// - Returns: What to do to the entries.
     /// - Throws: What is wrong, when the record can't follow what came before.
     mutating func apply(
-        _ record: JournalRecord, keepsLog: Bool, moment: Moment, bootID: UInt64,
-        fault: JournalFault?
+        _ record: WALRecord, keepsLog: Bool, moment: Moment, bootID: UInt64,
+        fault: WALFault?
     ) throws(Contradiction) -> LogChange {
         guard quarantine == nil else { return .none }
         switch record {
@@ -111,7 +111,7 @@ struct GroupState: Equatable, Sendable {
     // MARK: Checkpoints
 
     /// The state that a checkpoint holds; less than it should when a test plants a bug.
-    func checkpoint(fault: JournalFault?) -> GroupState {
+    func checkpoint(fault: WALFault?) -> GroupState {
         var state = self
         switch fault {
         case .voteLostOnRecycle: state.hardState.vote = nil

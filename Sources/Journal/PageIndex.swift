@@ -7,7 +7,7 @@ struct PageIndex: Sendable {
     private var pages: Deque<LogPage> = []
     private let pageByteCount: Int
 
-    init(_ settings: JournalSettings) { pageByteCount = settings.pageByteCount }
+    init(_ settings: WALSettings) { pageByteCount = settings.pageByteCount }
 
     var firstIndex: LogIndex? { pages.first?.first }
 

@@ -3,9 +3,9 @@ import Primitives
 /// Why a replica can't be trusted any more. It never votes or acknowledges again, through restarts too,
 /// until it is removed (docs/decisions/0002).
 package struct Quarantine: Equatable, Sendable {
-    /// The file that is damaged; `nil` when none is to blame.
-    package let file: JournalFile?
-    /// Where in the file the damage begins.
+    /// The file that is corrupt; `nil` when none is to blame.
+    package let file: WALFile?
+    /// Where in the file the corruption begins.
     package let offset: Int
     /// How many bytes can't be trusted; 0 when the file is gone or can't be read.
     package let byteCount: Int
@@ -16,7 +16,7 @@ package struct Quarantine: Equatable, Sendable {
     package static let movedAway = Quarantine(what: "another replica has taken its place")
 
     package init(
-        file: JournalFile? = nil, offset: Int = 0, byteCount: Int = 0, what: String
+        file: WALFile? = nil, offset: Int = 0, byteCount: Int = 0, what: String
     ) {
         precondition(offset >= 0 && byteCount >= 0, "\(byteCount) bytes at offset \(offset)")
         self.file = file
@@ -26,11 +26,11 @@ package struct Quarantine: Equatable, Sendable {
     }
 
     private static func shortened(_ text: String) -> String {
-        guard text.utf8.count > JournalLimits.quarantineTextByteCount else { return text }
+        guard text.utf8.count > WALLimits.quarantineTextByteCount else { return text }
         var short = ""
         for character in text.unicodeScalars {
             let byteCount = short.utf8.count + String(character).utf8.count
-            guard byteCount <= JournalLimits.quarantineTextByteCount else { break }
+            guard byteCount <= WALLimits.quarantineTextByteCount else { break }
             short.unicodeScalars.append(character)
         }
         return short
@@ -59,7 +59,7 @@ package struct Quarantine: Equatable, Sendable {
         let nameByteCount = Int(try reader.read(UInt32.self, "file name"))
         let name = String(
             decoding: try reader.readBytes(nameByteCount, "file name"), as: UTF8.self)
-        let file = JournalFile(name: name)
+        let file = WALFile(name: name)
         guard file != nil || name.isEmpty else {
             throw DecodingFailure(what: "file name", offset: start)
         }

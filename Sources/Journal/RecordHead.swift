@@ -15,7 +15,7 @@ enum RecordKind: UInt8, Sendable {
     /// A live entry of a segment that is to be reused; only in the first batch of a segment.
     case carriedEntry = 10
     case quarantined = 11
-    /// The journal may have lost groups without a trace; only at the start of a segment's first batch.
+    /// The WAL may have lost groups without a trace; only at the start of a segment's first batch.
     case lostGroups = 12
     case lostGroupsSettled = 13
 
@@ -30,7 +30,7 @@ enum RecordKind: UInt8, Sendable {
     }
 }
 
-/// The first 36 bytes of a record. They have a checksum of their own, so that damage to a body
+/// The first 36 bytes of a record. They have a checksum of their own, so that corruption to a body
 /// concerns the named group only.
 ///
 /// | offset | bytes | |

@@ -2,14 +2,14 @@ package import Primitives
 
 /// What recovery found.
 package struct RecoveryReport: Equatable, Sendable {
-    /// An interrupted write at the end of the journal.
+    /// An interrupted write at the end of the WAL.
     package struct Cut: Equatable, Sendable {
-        package let file: JournalFile
-        /// Where the journal ends now.
+        package let file: WALFile
+        /// Where the WAL ends now.
         package let offset: Int
         /// What the first bad thing was, and where.
         package let what: String
-        package let damageOffset: Int
+        package let corruptionOffset: Int
     }
 
     package struct QuarantinedGroup: Equatable, Sendable {
@@ -24,12 +24,12 @@ package struct RecoveryReport: Equatable, Sendable {
     package internal(set) var groupCount = 0
     package internal(set) var cut: Cut?
     /// Files that hold nothing that counts; they are reused or removed.
-    package internal(set) var discarded: [JournalFile] = []
+    package internal(set) var discarded: [WALFile] = []
     /// What was known to be on disk and can't be read any more.
-    package internal(set) var damages: [Quarantine] = []
+    package internal(set) var corruptions: [Quarantine] = []
     /// The groups that can't be trusted, by group.
     package internal(set) var quarantined: [QuarantinedGroup] = []
-    /// See ``Journal/mayHaveLostGroups``.
+    /// See ``WriteAheadLog/mayHaveLostGroups``.
     package internal(set) var mayHaveLostGroups = false
 
     /// The report for the log, a sentence each.
@@ -41,7 +41,7 @@ package struct RecoveryReport: Equatable, Sendable {
         if let cut {
             lines.append(
                 "WAL: a torn write was truncated from \(cut.file) at offset \(cut.offset): \(cut.what) at "
-                    + "offset \(cut.damageOffset)")
+                    + "offset \(cut.corruptionOffset)")
         }
         if !discarded.isEmpty {
             lines.append(
@@ -51,12 +51,12 @@ package struct RecoveryReport: Equatable, Sendable {
         return lines
     }
 
-    /// What is damaged, and which groups that concerns, a sentence each; empty on a sound disk. Groups that
+    /// What is corrupt, and which groups that concerns, a sentence each; empty on a sound disk. Groups that
     /// were given up before are not named here.
-    package var damageLines: [String] {
-        var lines = damages.map { damage in
-            let groups = quarantined.filter { $0.quarantine == damage }.map(\.group)
-            return "WAL: corruption in \(damage); "
+    package var corruptionLines: [String] {
+        var lines = corruptions.map { corruption in
+            let groups = quarantined.filter { $0.quarantine == corruption }.map(\.group)
+            return "WAL: corruption in \(corruption); "
                 + (groups.isEmpty
                     ? "no Raft group is affected"
                     : "quarantined: \(Self.list(groups))")

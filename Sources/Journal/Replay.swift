@@ -9,26 +9,26 @@ struct UnprovenTail: Sendable {
     var bytes: [UInt8] = []
 }
 
-/// Reads a journal's segments, oldest first, and keeps what they say.
+/// Reads a WAL's segments, oldest first, and keeps what they say.
 ///
-/// Damage that may have held records of a group leaves it in doubt. The next checkpoint repeats the group's
+/// Corruption that may have held records of a group leaves it in doubt. The next checkpoint repeats the group's
 /// state, but not its entries: the group is sound if all that are live come later.
 struct Replay {
     struct Group {
         var state: GroupState
         var log: ReplayedLog
-        /// Damage that may have held records of the group, with no checkpoint since.
+        /// Corruption that may have held records of the group, with no checkpoint since.
         var doubt: Quarantine?
         /// Why entries of the log may be missing.
         var gap: Quarantine?
-        /// Whether damage may have held the end of this replica and the beginning of another one.
+        /// Whether corruption may have held the end of this replica and the beginning of another one.
         var mayBeAnother = false
 
         /// Whether what is read of the group can be trusted.
         var isSound: Bool { doubt == nil && state.quarantine == nil }
     }
 
-    let settings: JournalSettings
+    let settings: WALSettings
     private let deferral: PayloadDeferral?
     /// Why the segment before the first one is missing. It may simply have been removed.
     let gap: Quarantine?
@@ -42,29 +42,29 @@ struct Replay {
     /// What was read of that segment and no later batch proves to be on disk.
     private(set) var unproven = UnprovenTail()
 
-    /// What was found to be damaged.
-    var damages: [Quarantine] = []
+    /// What was found to be corrupt.
+    var corruptions: [Quarantine] = []
     var hasCheckpoint = false
-    /// Damage since the last checkpoint that may have held records of any group.
-    var unnamedDamage: Quarantine?
+    /// Corruption since the last checkpoint that may have held records of any group.
+    var unnamedCorruption: Quarantine?
     /// Whether the checkpoints may have missed groups that were here.
     var lostGroups = false
     /// What the next batch must be numbered, if that is known.
     private var nextNumber: UInt64?
 
     /// - Parameters:
-    ///   - settings: Of the journal.
+    ///   - settings: Of the WAL.
     ///   - gap: Why the segment before the first one is missing.
     ///   - deferral: Which payloads stay on disk.
-    init(settings: JournalSettings, gap: Quarantine?, deferral: PayloadDeferral?) {
+    init(settings: WALSettings, gap: Quarantine?, deferral: PayloadDeferral?) {
         self.deferral = deferral
         self.settings = settings
         self.gap = gap
     }
 
-    /// Whether the journal may have lost groups without a trace.
+    /// Whether the WAL may have lost groups without a trace.
     var mayHaveLostGroups: Bool {
-        lostGroups || unnamedDamage != nil
+        lostGroups || unnamedCorruption != nil
             || groups.values.contains {
                 $0.doubt != nil && ($0.state.replica == .unknown || $0.mayBeAnother)
             }
@@ -77,29 +77,29 @@ struct Replay {
     /// - Parameters:
     ///   - link: Which, and where it is known to end.
     ///   - bytes: The whole file.
-    /// - Throws: ``JournalError/inconsistent(file:offset:group:what:)``.
-    mutating func read(_ link: SegmentSurvey.Link, bytes: [UInt8]) throws(JournalError) {
+    /// - Throws: ``WALError/inconsistent(file:offset:group:what:)``.
+    mutating func read(_ link: SegmentSurvey.Link, bytes: [UInt8]) throws(WALError) {
         let reader = BatchReader(
             bytes: bytes, sequence: link.sequence, segmentID: link.header.id)
         let limit = min(link.end ?? bytes.count, bytes.count)
         var offset = SegmentHeader.byteCount
         report.segmentCount += 1
         while offset < limit {
-            var damage: BatchReader.Damage?
+            var corruption: BatchReader.Corruption?
             var batch: BatchReader.Batch?
-            do throws(BatchReader.Damage) {
+            do throws(BatchReader.Corruption) {
                 batch = try reader.readableBatch(at: offset, limit: limit, number: nextNumber)
-                damage = batch?.damage
+                corruption = batch?.corruption
             } catch {
-                damage = error
+                corruption = error
             }
-            if let damage, link.end == nil,
-                endsTorn(at: offset, damage, reader, isProven: link.isProven)
+            if let corruption, link.end == nil,
+                endsTorn(at: offset, corruption, reader, isProven: link.isProven)
             {
                 break
             }
             guard let batch else {
-                offset = skipDamage(at: offset, limit: limit, damage, reader, link)
+                offset = skipCorruption(at: offset, limit: limit, corruption, reader, link)
                 continue
             }
             try apply(batch, bytes: bytes, isFirst: offset == SegmentHeader.byteCount)
@@ -113,9 +113,9 @@ struct Replay {
             offset: proven, bytes: Array(bytes[min(proven, bytes.count)..<min(end, bytes.count)]))
     }
 
-    /// Whether the journal ends before the damage, because nothing there was ever known to be on disk.
+    /// Whether the WAL ends before the corruption, because nothing there was ever known to be on disk.
     private mutating func endsTorn(
-        at offset: Int, _ damage: BatchReader.Damage, _ reader: BatchReader, isProven: Bool
+        at offset: Int, _ corruption: BatchReader.Corruption, _ reader: BatchReader, isProven: Bool
     ) -> Bool {
         let later = reader.headers(after: offset)
         // Where a segment is proven, its first batch is.
@@ -126,16 +126,16 @@ struct Replay {
         guard reader.header(at: offset) != nil || !later.isEmpty else { return true }
         endsWithCleanStop = false
         report.cut = RecoveryReport.Cut(
-            file: .segment(reader.sequence), offset: offset, what: damage.what,
-            damageOffset: damage.range.lowerBound)
+            file: .segment(reader.sequence), offset: offset, what: corruption.what,
+            corruptionOffset: corruption.range.lowerBound)
         return true
     }
 
     /// Skips a batch whose header is bad.
     ///
     /// - Returns: The offset at which to go on.
-    private mutating func skipDamage(
-        at offset: Int, limit: Int, _ damage: BatchReader.Damage?, _ reader: BatchReader,
+    private mutating func skipCorruption(
+        at offset: Int, limit: Int, _ corruption: BatchReader.Corruption?, _ reader: BatchReader,
         _ link: SegmentSurvey.Link
     ) -> Int {
         let intact = reader.headers(after: offset).first { $0.offset < limit }
@@ -146,7 +146,7 @@ struct Replay {
         doubtAll(
             Quarantine(
                 file: .segment(link.sequence), offset: offset, byteCount: next - offset,
-                what: damage?.what ?? "no batch"))
+                what: corruption?.what ?? "no batch"))
         nextNumber = nil
         endsWithCleanStop = false
         return next
@@ -174,7 +174,7 @@ struct Replay {
 
     private mutating func apply(
         _ batch: BatchReader.Batch, bytes: [UInt8], isFirst: Bool
-    ) throws(JournalError) {
+    ) throws(WALError) {
         let header = batch.header
         var checkpoint = isFirst ? CheckpointSection() : nil
         for record in batch.records {
@@ -223,11 +223,11 @@ struct Replay {
             checkpoint = nil
         }
         guard record.isIntact else {
-            let damage = Quarantine(record.damage, in: header.sequence)
-            guard kind?.namesGroup == true else { return doubtAll(damage) }
-            checkpoint?.damaged[record.head.group] = damage
+            let corruption = Quarantine(record.corruption, in: header.sequence)
+            guard kind?.namesGroup == true else { return doubtAll(corruption) }
+            checkpoint?.corrupt[record.head.group] = corruption
             guard checkpoint == nil else { return }
-            return doubt(record.head.group, damage, mayBeAnother: kind == .groupCreated)
+            return doubt(record.head.group, corruption, mayBeAnother: kind == .groupCreated)
         }
         switch try StoredRecord(record.head, body: record.body, of: bytes) {
         case .checkpoint(let group, let state):
@@ -253,7 +253,7 @@ struct Replay {
     }
 
     private mutating func apply(
-        _ record: JournalRecord, keepsLog: Bool, _ header: BatchHeader, end: Int
+        _ record: WALRecord, keepsLog: Bool, _ header: BatchHeader, end: Int
     ) throws(Contradiction) {
         guard let group = record.group else {
             if record == .lostGroupsSettled { lostGroups = false }
@@ -261,7 +261,7 @@ struct Replay {
         }
         switch record {
         case .groupCreated(_, let replica, let configuration):
-            // The damage may have held the group's removal.
+            // The corruption may have held the group's removal.
             guard groups[group].map({ $0.doubt != nil }) ?? true else {
                 throw Contradiction("the group is here already")
             }
@@ -270,7 +270,7 @@ struct Replay {
                 log: ReplayedLog(base: .zero, last: .zero))
             return
         case .groupRemoved:
-            guard groups[group] != nil || unnamedDamage != nil else {
+            guard groups[group] != nil || unnamedCorruption != nil else {
                 throw Contradiction("the group is not here")
             }
             groups[group] = nil
@@ -290,17 +290,17 @@ struct Replay {
         }
     }
 
-    /// Where the group is. If a record names one that is not here, it was created in the damaged part.
+    /// Where the group is. If a record names one that is not here, it was created in the corrupt part.
     private mutating func place(of group: GroupID) -> Int? {
-        if groups[group] == nil, let unnamedDamage {
-            doubt(group, unnamedDamage, mayBeAnother: true)
+        if groups[group] == nil, let unnamedCorruption {
+            doubt(group, unnamedCorruption, mayBeAnother: true)
         }
         return groups.index(of: group)
     }
 
     private func inconsistent(
         _ header: BatchHeader, _ record: BatchReader.Record?, _ what: String
-    ) -> JournalError {
+    ) -> WALError {
         .inconsistent(
             file: .segment(header.sequence), offset: record?.offset ?? header.offset,
             group: record?.head.group, what: what)
@@ -308,9 +308,9 @@ struct Replay {
 }
 
 extension Quarantine {
-    init(_ damage: BatchReader.Damage, in segment: UInt64) {
+    init(_ corruption: BatchReader.Corruption, in segment: UInt64) {
         self.init(
-            file: .segment(segment), offset: damage.range.lowerBound,
-            byteCount: damage.range.count, what: damage.what)
+            file: .segment(segment), offset: corruption.range.lowerBound,
+            byteCount: corruption.range.count, what: corruption.what)
     }
 }

@@ -1,8 +1,8 @@
 import Primitives
 
-/// Reads a journal's segments, one after the other, into one block of memory: to touch new pages takes
+/// Reads a WAL's segments, one after the other, into one block of memory: to touch new pages takes
 /// longer than to fill old ones.
-struct SegmentFiles<Disk: JournalDisk> {
+struct SegmentFiles<Disk: WALDisk> {
     private let disk: Disk
     private let sequences: [UInt64]
     /// The segment that was loaded last.
@@ -13,9 +13,9 @@ struct SegmentFiles<Disk: JournalDisk> {
     private var isReadable: [Bool]
 
     /// - Parameters:
-    ///   - disk: The folder.
-    ///   - names: The folder's files.
-    init(_ disk: Disk, _ names: [JournalFile]) {
+    ///   - disk: The directory.
+    ///   - names: The directory's files.
+    init(_ disk: Disk, _ names: [WALFile]) {
         self.disk = disk
         sequences = names.compactMap { name in
             if case .segment(let sequence) = name { sequence } else { nil }

@@ -15,7 +15,7 @@ struct SegmentLink: Equatable, Sendable {
 /// | 0 | 8 | `MARTLETJ` |
 /// | 8 | 4 | format version |
 /// | 12 | 1 + 3 | durability mode, zeros |
-/// | 16 | 8 | journal id |
+/// | 16 | 8 | WAL id |
 /// | 24 | 8 | sequence number |
 /// | 32 | 8 | segment id |
 /// | 40 | 8 | byte count of the file |
@@ -28,7 +28,7 @@ struct SegmentHeader: Equatable, Sendable {
     static let magic = [UInt8]("MARTLETJ".utf8)
 
     var durability: Durability
-    var journalID: UInt64
+    var walID: UInt64
     var sequence: UInt64
     /// Drawn at random for each segment, so that what a recycled file held before never counts.
     var id: UInt64
@@ -46,7 +46,7 @@ struct SegmentHeader: Equatable, Sendable {
         bytes.append(contentsOf: Self.magic)
         bytes.append(littleEndian: Self.version)
         bytes.append(littleEndian: UInt32(durability.rawValue))
-        bytes.append(littleEndian: journalID)
+        bytes.append(littleEndian: walID)
         bytes.append(littleEndian: sequence)
         bytes.append(littleEndian: id)
         bytes.append(littleEndian: UInt64(segmentByteCount))
@@ -71,7 +71,7 @@ struct SegmentHeader: Equatable, Sendable {
             sequence: load(UInt64.self, bytes, 48), id: load(UInt64.self, bytes, 56), end: end)
         return .valid(
             SegmentHeader(
-                durability: durability, journalID: load(UInt64.self, bytes, 16),
+                durability: durability, walID: load(UInt64.self, bytes, 16),
                 sequence: load(UInt64.self, bytes, 24), id: load(UInt64.self, bytes, 32),
                 segmentByteCount: segmentByteCount, previous: link.sequence == 0 ? nil : link))
     }

@@ -6,32 +6,32 @@ struct SegmentSurvey {
         let sequence: UInt64
         /// 0 when the file can't be read.
         var byteCount = 0
-        /// The header as it was written. If it is damaged and there are intact batches, it has only what
+        /// The header as it was written. If it is corrupt and there are intact batches, it has only what
         /// these tell: the id.
         var header: SegmentHeader?
         /// What is wrong with the header, or with the whole file.
-        var damage: Quarantine?
+        var corruption: Quarantine?
         /// Whether the first batch is intact.
         var isWhole = false
         /// Whether a batch proves that the segment's first bytes were on disk before it was written.
         var isProven = false
-        /// Whether there is a second batch: it is never written before the journal's head is.
+        /// Whether there is a second batch: it is never written before the WAL's head is.
         var provesHead = false
 
-        var name: JournalFile { .segment(sequence) }
-        var hasIntactHeader: Bool { header != nil && damage == nil }
+        var name: WALFile { .segment(sequence) }
+        var hasIntactHeader: Bool { header != nil && corruption == nil }
     }
 
     /// By sequence number.
     private(set) var files: [File] = []
 
     /// - Parameters:
-    ///   - names: The folder's files.
-    ///   - segments: Those of the folder; the ones that must be are loaded.
-    /// - Throws: ``JournalError/newerFormat(file:found:supported:)``.
-    init<Disk: JournalDisk>(
-        _ names: [JournalFile], in segments: inout SegmentFiles<Disk>
-    ) throws(JournalError) {
+    ///   - names: The directory's files.
+    ///   - segments: Those of the directory; the ones that must be are loaded.
+    /// - Throws: ``WALError/newerFormat(file:found:supported:)``.
+    init<Disk: WALDisk>(
+        _ names: [WALFile], in segments: inout SegmentFiles<Disk>
+    ) throws(WALError) {
         let hasHead = names.contains(.head)
         for name in names.sorted() {
             guard case .segment(let sequence) = name else { continue }
@@ -45,19 +45,19 @@ struct SegmentSurvey {
             do {
                 try segments.load(sequence)
             } catch {
-                file.damage = Quarantine(unreadable: name, error)
+                file.corruption = Quarantine(unreadable: name, error)
             }
-            if file.damage == nil { try file.look(at: segments.bytes, hasHead: hasHead) }
+            if file.corruption == nil { try file.look(at: segments.bytes, hasHead: hasHead) }
             files.append(file)
         }
     }
 
     /// The first bytes of a segment: as many as its first batch, if that is intact, takes.
-    private static func beginning<Disk: JournalDisk>(
+    private static func beginning<Disk: WALDisk>(
         of sequence: UInt64, in segments: SegmentFiles<Disk>
     ) -> FileBeginning? {
         let beginning = segments.beginning(
-            of: sequence, byteCount: JournalLimits.surveyedByteCount)
+            of: sequence, byteCount: WALLimits.surveyedByteCount)
         guard let beginning,
             let first = BatchHeader(at: SegmentHeader.byteCount, of: beginning.bytes),
             first.end > beginning.bytes.count, first.end <= beginning.fileByteCount
@@ -83,7 +83,7 @@ struct SegmentSurvey {
         let hasIntactHeader: Bool
     }
 
-    /// The segments that make up the journal.
+    /// The segments that make up the WAL.
     struct Chain {
         /// Oldest first.
         var links: [Link] = []
@@ -91,14 +91,14 @@ struct SegmentSurvey {
         var lost: [Quarantine] = []
         /// Why the segment before the first of them is missing. It may simply have been removed.
         var gap: Quarantine?
-        /// All that is certainly damage, `lost` included.
-        var damages: [Quarantine] = []
+        /// All that is certainly corruption, `lost` included.
+        var corruptions: [Quarantine] = []
         /// 0 when no intact header is there.
-        var journalID: UInt64 = 0
+        var walID: UInt64 = 0
 
-        fileprivate mutating func lose(_ damage: Quarantine) {
-            lost.append(damage)
-            damages.append(damage)
+        fileprivate mutating func lose(_ corruption: Quarantine) {
+            lost.append(corruption)
+            corruptions.append(corruption)
         }
     }
 
@@ -112,18 +112,18 @@ struct SegmentSurvey {
 
     /// From the newest segment back, each header names the one before, up to one that is gone.
     ///
-    /// - Throws: ``JournalError/foreignSegment(file:found:expected:)`` or
-    ///   ``JournalError/inconsistent(file:offset:group:what:)``.
-    func chain(_ head: JournalHead?) throws(JournalError) -> Chain {
+    /// - Throws: ``WALError/foreignSegment(file:found:expected:)`` or
+    ///   ``WALError/inconsistent(file:offset:group:what:)``.
+    func chain(_ head: WALHead?) throws(WALError) -> Chain {
         var chain = Chain()
-        chain.journalID = head?.journalID ?? 0
+        chain.walID = head?.walID ?? 0
         var next = newest(head)
         while let place = next { next = try add(place, to: &chain) }
         chain.links.reverse()
         return chain
     }
 
-    private func newest(_ head: JournalHead?) -> Place? {
+    private func newest(_ head: WALHead?) -> Place? {
         let newest = files.last { file in
             // A segment is proven only after the head has named it. What looks like a proof in a recycled
             // file that was not begun yet may be a value that a client has stored.
@@ -143,7 +143,7 @@ struct SegmentSurvey {
 
     /// Whether the segment that the head names was begun after another one with a higher number: releases up to the one of
     /// d4810a9 did so when their disk had been full.
-    private func comesAfter(_ other: File?, _ head: JournalHead) -> Bool {
+    private func comesAfter(_ other: File?, _ head: WALHead) -> Bool {
         var link = files.first { $0.sequence == head.sequence && $0.hasIntactHeader }?.header?
             .previous
         var seen: [UInt64] = []
@@ -162,20 +162,20 @@ struct SegmentSurvey {
     }
 
     /// - Returns: The one before, if it may be there.
-    private func add(_ place: Place, to chain: inout Chain) throws(JournalError) -> Place? {
+    private func add(_ place: Place, to chain: inout Chain) throws(WALError) -> Place? {
         let file = files.first { $0.sequence == place.sequence }
         guard let file, let header = file.header,
             place.id == nil || header.id == place.id || file.hasIntactHeader
         else {
             let reason =
-                file.map { $0.damage ?? $0.missingBeginning } ?? .init(gone: place.sequence)
+                file.map { $0.corruption ?? $0.missingBeginning } ?? .init(gone: place.sequence)
             if chain.links.isEmpty {
                 chain.lose(reason)
                 return files.last { $0.sequence < place.sequence && $0.header != nil }
                     .map { Place(sequence: $0.sequence, isProven: false) }
             }
             chain.gap = reason
-            if file != nil { chain.damages.append(reason) }
+            if file != nil { chain.corruptions.append(reason) }
             return nil
         }
         guard place.id == nil || header.id == place.id else {
@@ -187,15 +187,15 @@ struct SegmentSurvey {
             Link(
                 sequence: file.sequence, header: header, byteCount: file.byteCount,
                 end: place.end, isProven: place.isProven, hasIntactHeader: file.hasIntactHeader))
-        if let damage = file.damage {
-            chain.gap = damage
-            chain.damages.append(damage)
+        if let corruption = file.corruption {
+            chain.gap = corruption
+            chain.corruptions.append(corruption)
             return nil
         }
-        if chain.journalID == 0 { chain.journalID = header.journalID }
-        guard header.journalID == chain.journalID else {
+        if chain.walID == 0 { chain.walID = header.walID }
+        guard header.walID == chain.walID else {
             throw .foreignSegment(
-                file: file.name, found: header.journalID, expected: chain.journalID)
+                file: file.name, found: header.walID, expected: chain.walID)
         }
         guard let previous = header.previous else { return nil }
         guard !chain.links.contains(where: { $0.sequence == previous.sequence }) else {
@@ -215,7 +215,7 @@ extension SegmentSurvey.File {
             file: name, byteCount: byteCount, what: "no beginning in a segment that was begun")
     }
 
-    /// Uses only the beginning of the file, if that is enough: when the journal's head is there, a segment
+    /// Uses only the beginning of the file, if that is enough: when the WAL's head is there, a segment
     /// with an intact header and first batch needs no further look.
     ///
     /// - Returns: Whether it was enough.
@@ -238,9 +238,9 @@ extension SegmentSurvey.File {
 
     /// - Parameters:
     ///   - bytes: The whole file.
-    ///   - hasHead: Whether the journal's head is there.
-    /// - Throws: ``JournalError/newerFormat(file:found:supported:)``.
-    fileprivate mutating func look(at bytes: [UInt8], hasHead: Bool) throws(JournalError) {
+    ///   - hasHead: Whether the WAL's head is there.
+    /// - Throws: ``WALError/newerFormat(file:found:supported:)``.
+    fileprivate mutating func look(at bytes: [UInt8], hasHead: Bool) throws(WALError) {
         byteCount = bytes.count
         switch SegmentHeader.read(from: bytes) {
         case .newer(let version):
@@ -263,18 +263,18 @@ extension SegmentSurvey.File {
     private mutating func lookBehindHeader(of bytes: [UInt8], _ what: String) {
         let batches = BatchReader.headers(in: bytes, sequence: sequence)
         guard let first = batches.first else { return }
-        damage = Quarantine(
+        corruption = Quarantine(
             file: name, byteCount: min(bytes.count, SegmentHeader.byteCount), what: what)
         isProven = batches.contains { $0.syncedThrough > 0 }
         // Whether the segment was written in periodic mode is no longer known.
         header = SegmentHeader(
-            durability: .periodic, journalID: 0, sequence: sequence, id: first.segmentID,
+            durability: .periodic, walID: 0, sequence: sequence, id: first.segmentID,
             segmentByteCount: bytes.count)
     }
 }
 
 extension Quarantine {
-    init(unreadable file: JournalFile, _ failure: DiskFailure) {
+    init(unreadable file: WALFile, _ failure: DiskFailure) {
         self.init(file: file, what: "\(failure.operation) failed with error \(failure.code)")
     }
 

@@ -1,13 +1,13 @@
 package import Primitives
 
-/// What a loop asks for the files of its snapshots: done in the order given, but beside the journal's own
+/// What a loop asks for the files of its snapshots: done in the order given, but beside the WAL's own
 /// requests, so that no write of the log waits for a snapshot.
 package enum SnapshotRequest: Equatable, Sendable {
-    /// Creates the group's ``JournalFile/partialSnapshot(_:_:)``, empty, in place of any old one.
+    /// Creates the group's ``WALFile/partialSnapshot(_:_:)``, empty, in place of any old one.
     case begin(GroupID, LogIndex)
     /// Appends to the file that was begun.
     case append(GroupID, LogIndex, bytes: [UInt8])
-    /// Makes the file that was begun durable, and then renames it to ``JournalFile/snapshot(_:_:)``.
+    /// Makes the file that was begun durable, and then renames it to ``WALFile/snapshot(_:_:)``.
     case finish(GroupID, LogIndex)
     /// Removes the file that was begun.
     case discard(GroupID, LogIndex)
@@ -20,7 +20,7 @@ package enum SnapshotRequest: Equatable, Sendable {
     /// Reads a ``LogPage``. It never fails: an unreadable segment counts as missing.
     case readLog(SegmentRange)
     /// Reads parts of a file that one of the node's own replicas is rebuilt from, and joins them.
-    case load(JournalFile, ranges: [Range<Int>])
+    case load(WALFile, ranges: [Range<Int>])
 }
 
 /// How a ``SnapshotRequest`` ended.

@@ -4,14 +4,14 @@ import Primitives
 enum StoredRecord: Equatable, Sendable {
     /// What the host asked for. `keepsLog`, which counts for a snapshot only, says whether the entries
     /// after it stay.
-    case logged(JournalRecord, keepsLog: Bool)
+    case logged(WALRecord, keepsLog: Bool)
     case checkpoint(GroupID, GroupState)
     case carried(GroupID, LogEntry)
     /// In front of a checkpoint that may not name all groups that were here.
     case lostGroups
 
     /// How many bytes the record takes in a batch.
-    static func byteCount(of record: JournalRecord) -> Int {
+    static func byteCount(of record: WALRecord) -> Int {
         switch record {
         case .groupCreated(_, _, let configuration):
             RecordHead.byteCount + 8 + byteCount(of: configuration)
@@ -57,13 +57,13 @@ enum StoredRecord: Equatable, Sendable {
             case .checkpoint(let group, let state): state.encode(for: group, into: &bytes)
             case .carried(let group, let entry):
                 Self.encode(entry, as: .carriedEntry, of: group, into: &bytes)
-            case .lostGroups: RecordHead(kind: .lostGroups, group: .directory)
+            case .lostGroups: RecordHead(kind: .lostGroups, group: .metadata)
             }
         head.store(at: start, of: &bytes, seed: seed)
     }
 
     private static func encode(
-        _ record: JournalRecord, keepsLog: Bool, into bytes: inout [UInt8]
+        _ record: WALRecord, keepsLog: Bool, into bytes: inout [UInt8]
     ) -> RecordHead {
         switch record {
         case .groupCreated(let group, let replica, let configuration):
@@ -95,12 +95,12 @@ enum StoredRecord: Equatable, Sendable {
         case .caughtUp(let group):
             return RecordHead(kind: .caughtUp, group: group)
         case .cleanStop:
-            return RecordHead(kind: .cleanStop, group: .directory)
+            return RecordHead(kind: .cleanStop, group: .metadata)
         case .quarantined(let group, let quarantine):
             quarantine.encode(into: &bytes)
             return RecordHead(kind: .quarantined, group: group)
         case .lostGroupsSettled:
-            return RecordHead(kind: .lostGroupsSettled, group: .directory)
+            return RecordHead(kind: .lostGroupsSettled, group: .metadata)
         }
     }
 

@@ -28,7 +28,7 @@ extension Keyspace {
     ///   - isLast: Whether nothing more follows.
     ///   - key: The key that `place` was looked up for.
     ///   - place: Where the key is or belongs.
-    ///   - level: The shard's apply level.
+    ///   - featureVersion: The shard's feature version.
     /// - Returns: `false` when the parts before aren't there: they were lost, or the value is complete already. Nothing
     ///   has changed then.
     /// - Throws: What is wrong with the records; nothing has changed then.
@@ -36,11 +36,11 @@ extension Keyspace {
     @discardableResult
     package mutating func restore(
         _ records: [UInt8], from offset: Int = 0, isLast: Bool = true, of key: Span<UInt8>,
-        at place: inout Place, level: UInt16 = ApplyLevel.newest
+        at place: inout Place, featureVersion: UInt16 = FeatureVersion.newest
     ) throws(DecodingFailure) -> Bool {
         switch try takePart(
             records, from: offset, isLast: isLast, under: key, at: &place, until: Self.noDeadline,
-            level: level)
+            featureVersion: featureVersion)
         {
         case .outOfOrder: return false
         case .stored: return true
@@ -50,7 +50,7 @@ extension Keyspace {
         }
     }
 
-    /// Like ``restore(_:from:isLast:of:at:level:)``, but leaves an existing key alone.
+    /// Like ``restore(_:from:isLast:of:at:featureVersion:)``, but leaves an existing key alone.
     ///
     /// Parts accumulate under the ``StagingKey`` of `transfer`, a number that is unique to this value. Only the last part
     /// touches `key`. Locks and cache leases are not restored: a later holder may have come and gone, and their
@@ -60,7 +60,7 @@ extension Keyspace {
     package mutating func restoreIfAbsent(
         _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, in slot: SlotID,
         transfer: Int64,
-        now: Int64, level: UInt16
+        now: Int64, featureVersion: UInt16
     ) throws(DecodingFailure) -> RestoreResult? {
         let stagingKey = StagingKey.name(in: slot, transfer: transfer)
         var staged = locate(stagingKey.span, now: now)
@@ -76,7 +76,7 @@ extension Keyspace {
         let entry: Entry
         switch try takePart(
             records, from: offset, isLast: isLast, under: stagingKey.span, at: &staged,
-            until: now + StagingKey.lifetimeMilliseconds, level: level)
+            until: now + StagingKey.lifetimeMilliseconds, featureVersion: featureVersion)
         {
         case .outOfOrder: return nil
         case .stored: return .written
@@ -109,7 +109,7 @@ extension Keyspace {
     /// Decodes a part and, unless it is the last, appends it to the string at `key`.
     private mutating func takePart(
         _ records: [UInt8], from offset: Int, isLast: Bool, under key: Span<UInt8>,
-        at place: inout Place, until deadline: Int64, level: UInt16
+        at place: inout Place, until deadline: Int64, featureVersion: UInt16
     ) throws(DecodingFailure) -> TakenPart {
         check(place)
         if offset > 0 {
@@ -120,8 +120,9 @@ extension Keyspace {
         }
         let value =
             offset == 0
-            ? PartlyRestored(for: self) : try takePartlyRestored(of: key, at: place, level: level)
-        value.decoder.level = level
+            ? PartlyRestored(for: self)
+            : try takePartlyRestored(of: key, at: place, featureVersion: featureVersion)
+        value.decoder.featureVersion = featureVersion
         try value.decoder.decode(records, in: 0..<records.count)
         if isLast { return .last(value) }
         if offset == 0 {
@@ -214,7 +215,7 @@ extension Keyspace {
     /// What has been made of the parts that a key holds. It is made again if it isn't here: after a restart, or when
     /// another large value has come between.
     private mutating func takePartlyRestored(
-        of key: Span<UInt8>, at place: borrowing Place, level: UInt16
+        of key: Span<UInt8>, at place: borrowing Place, featureVersion: UInt16
     ) throws(DecodingFailure) -> PartlyRestored {
         if let value = partlyRestored, value.version == presentEntry(place).version,
             value.key == [UInt8](copying: key)
@@ -224,7 +225,7 @@ extension Keyspace {
         }
         let parts = [UInt8](copying: string(at: place))
         let value = PartlyRestored(for: self)
-        value.decoder.level = level
+        value.decoder.featureVersion = featureVersion
         try value.decoder.decode(parts, in: Self.partsMark.count..<parts.count)
         return value
     }

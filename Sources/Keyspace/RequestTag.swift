@@ -1,6 +1,6 @@
 import Primitives
 
-/// Identifies a forwarded request in the log and in a ``WaiterQueue``, so that any replica can record its reply.
+/// Identifies a forwarded request in the log and in a ``BlockedClientQueue``, so that any replica can record its reply.
 ///
 /// Encoding: `UInt64` attempt · `UInt32` number · `UInt8` 1 for RESP3, else 0.
 package struct RequestTag: Equatable, Sendable {

@@ -25,8 +25,8 @@ package struct SnapshotDecoder: ~Copyable {
     var begunField: (name: [UInt8], deadline: Int64)?
     var begunStream: BegunStream?
     var begunCollection = BegunCollection()
-    /// Types of a higher apply level are refused, as an earlier release does.
-    var level = ApplyLevel.newest
+    /// Types of a higher feature version are refused, as an earlier release does.
+    var featureVersion = FeatureVersion.newest
     /// Whether the last record has come.
     package private(set) var isComplete = false
 
@@ -131,13 +131,14 @@ package struct SnapshotDecoder: ~Copyable {
         guard let type = ValueType(rawValue: tag & ~SnapshotRecord.keyBits),
             expected == nil || expected == type
         else { throw DecodingFailure(what: "type", offset: start) }
-        let neededLevel =
+        let neededFeatureVersion =
             type == .index
-            ? ApplyLevel.search
-            : type == .json ? ApplyLevel.json : type.isCollection ? ApplyLevel.collections : 0
-        guard level >= neededLevel else {
+            ? FeatureVersion.search
+            : type == .json
+                ? FeatureVersion.json : type.isCollection ? FeatureVersion.collections : 0
+        guard featureVersion >= neededFeatureVersion else {
             throw DecodingFailure(
-                what: "type (a \(type.name) needs a cluster of level \(neededLevel))",
+                what: "type (a \(type.name) needs a cluster of level \(neededFeatureVersion))",
                 offset: start)
         }
         let name = try range(&reader, "key")

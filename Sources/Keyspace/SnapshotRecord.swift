@@ -20,8 +20,8 @@ import Primitives
 ///                 ``ShortNumber``); and bytes
 /// 14 begun element  both numbers of a key, short; its bytes follow in parts
 /// 15 collection   key, and elements as in 13, whose keys are their ``ElementOrder`` and 0. A large list, set or sorted
-///                 set has parts 13 and 14, and no head. From ``ApplyLevel/collections`` on.
-///                 From ``ApplyLevel/memberDeadlines`` on, a set's members are followed by the rows of ``MemberDeadlines``
+///                 set has parts 13 and 14, and no head. From ``FeatureVersion/collections`` on.
+///                 From ``FeatureVersion/memberDeadlines`` on, a set's members are followed by the rows of ``MemberDeadlines``
 /// ```
 ///
 /// A record is its kind in one byte and the above. A key is `UInt8` type, plus 0x80 if it has a

@@ -95,15 +95,15 @@ package import RESP
     private var suspensionWork: Int64?
     /// Asked often during a run, with the memory that it takes; `false` interrupts it.
     package var supervisor: ((_ byteCount: Int) -> Bool)?
-    /// The apply level of the shard whose script runs, which decides what commands there are.
-    package var level: UInt16 = 0
-    private let hasCommand: (Span<UInt8>, _ level: UInt16) -> Bool
+    /// The feature version of the shard whose script runs, which decides what commands there are.
+    package var featureVersion: UInt16 = 0
+    private let hasCommand: (Span<UInt8>, _ featureVersion: UInt16) -> Bool
     /// What scripts have logged as a notice or a warning.
     package var messages: [(isWarning: Bool, text: [UInt8])] = []
     /// Units that compiling has taken; the caller may reset it.
     package var compileWork = 0
 
-    package init(hasCommand: @escaping (Span<UInt8>, _ level: UInt16) -> Bool) {
+    package init(hasCommand: @escaping (Span<UInt8>, _ featureVersion: UInt16) -> Bool) {
         self.hasCommand = hasCommand
     }
 
@@ -292,7 +292,7 @@ package import RESP
                 has_command: { context, name in
                     let name = unsafe name.buffer
                     let engine = unsafe Host.at(context).pointee.engine
-                    return unsafe engine.hasCommand(name.span, engine.level)
+                    return unsafe engine.hasCommand(name.span, engine.featureVersion)
                 },
                 check: { context, request in
                     let request = unsafe request.buffer

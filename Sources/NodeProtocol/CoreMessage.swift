@@ -5,21 +5,21 @@ import Topology
 
 /// One of the cores of a node.
 package enum CoreID: Hashable, Sendable {
-    case home
+    case controlPlane
     case loop(Int)
 }
 
 /// What the cores of one node tell each other.
 package enum CoreMessage: Sendable {
-    // Home to loops.
+    // Control plane to loops.
 
-    /// To loop 0: host group 0 as this replica. Sent once, after founding or joining is durable;
-    /// a loop that already hosts it (recovered from the journal) ignores it.
-    case hostDirectory(ReplicaID, Configuration)
-    /// To loop 0: propose to the directory; ignored when this node doesn't lead it.
-    case proposeDirectory(DirectoryCommand)
+    /// To loop 0: host group 0 as this replica. Sent once, after bootstrapping or joining is durable;
+    /// a loop that already hosts it (recovered from the WAL) ignores it.
+    case hostMetadata(ReplicaID, Configuration)
+    /// To loop 0: propose to the metadata; ignored when this node doesn't lead it.
+    case proposeMetadata(MetadataCommand)
     /// To loop 0: change group 0's membership, likewise.
-    case changeDirectoryMembers(voters: [Member], learners: [Member])
+    case changeMetadataMembers(voters: [Member], learners: [Member])
     /// Hand the group's leadership to the node, if led here.
     case transferLeadership(GroupID, to: NodeID)
     /// An operator has given up these nodes. Groups without a leader go on without them and the replicas that can't be used;
@@ -28,13 +28,13 @@ package enum CoreMessage: Sendable {
     case goOn(
         without: [NodeID], unusable: [QuarantinedReplica], outdated: [GroupID], promoted: [GroupID])
     /// The leader of group 0 says which replica of the group this node has, or should have. It is sent when
-    /// the node can't know that itself: the journal's first record of the group is lost, or the group is 0.
+    /// the node can't know that itself: the WAL's first record of the group is lost, or the group is 0.
     case currentReplica(GroupID, ReplicaID, Configuration, from: NodeID)
-    /// Neither the directory nor the shard's leader has this replica any more. Repeated until it is dropped.
+    /// Neither the metadata nor the shard's leader has this replica any more. Repeated until it is dropped.
     case dropReplica(GroupID, ReplicaID)
     /// What gossip knows of leaders elsewhere.
     case leaderHints([LeaderHint])
-    /// All nodes of the directory that don't answer, whenever that changes.
+    /// All nodes of the metadata that don't answer, whenever that changes.
     case absentNodes([NodeID])
     /// Whenever it changes.
     case proximity(Proximity)
@@ -46,19 +46,19 @@ package enum CoreMessage: Sendable {
     case standing(Standing)
     /// The node is cut off from its cluster; `nil` once it no longer is.
     case isolation(Isolation?)
-    /// The directory has caught up with its leader, for the first time since the start.
-    case usersAreCurrent(DirectoryState)
-    /// The change that the loop asked for is made: the directory has it from this epoch on. `count` is the reply, if not `OK`.
+    /// The metadata has caught up with its leader, for the first time since the start.
+    case usersAreCurrent(ClusterMetadata)
+    /// The change that the loop asked for is made: the metadata has it from this epoch on. `count` is the reply, if not `OK`.
     case parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?)
     /// The change was not made, or may not have been.
     case parametersRefused(ticket: UInt64, String)
 
-    // Loop 0 to home and to the other loops.
+    // Loop 0 to the control plane and to the other loops.
 
-    /// The directory as of its last applied entry.
-    case directory(DirectoryState)
+    /// The metadata as of its last applied entry.
+    case metadata(ClusterMetadata)
 
-    // Loops to home and to each other.
+    // Loops to the control plane and to each other.
 
     /// The groups that changed; every second, all groups.
     case groupStatus([GroupStatus])
@@ -71,8 +71,8 @@ package enum CoreMessage: Sendable {
     /// the loop starts. Without them, the nodes of a cluster whose seeds were all replaced could not find
     /// each other after a power cut.
     case formerPeers([Address])
-    /// The directory with all that this node's log holds, committed or not; sent once, when the loop starts.
-    case formerDirectory(DirectoryState)
+    /// The metadata with all that this node's log holds, committed or not; sent once, when the loop starts.
+    case formerMetadata(ClusterMetadata)
     /// The node has broken a rule of Raft, and its message was ignored.
     case contradiction(NodeID, String)
     /// About how many milliseconds the disk takes to make something durable, and what the loop's data takes in memory;
@@ -81,9 +81,9 @@ package enum CoreMessage: Sendable {
     /// What the loop did for clients; once a second.
     case activity(LoopActivity)
     /// Set parameters or change users for the whole cluster; answered with the same ticket.
-    case changeDirectory(ticket: UInt64, DirectoryWish)
+    case changeMetadata(ticket: UInt64, MetadataRequest)
 
-    // Between loops and home, either way.
+    // Between loops and the control plane, either way.
 
     /// Messages of Raft for another node, or from it, which go by datagram (``RaftDatagrams``).
     case raftDatagram(NodeID, [UInt8])

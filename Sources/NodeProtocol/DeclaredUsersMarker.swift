@@ -9,22 +9,22 @@ package enum DeclaredUsersMarker {
     private static let prefix = "declares-users-"
 
     /// The value to store; `nil` if it is stored already, or while an older release could copy it into a backup.
-    package static func change(to isSet: Bool, for node: NodeID, in metadata: DirectoryState)
+    package static func change(to isSet: Bool, for node: NodeID, in metadata: ClusterMetadata)
         -> ParameterValue?
     {
-        guard metadata.level >= ApplyLevel.clusterWideControls,
+        guard metadata.featureVersion >= FeatureVersion.clusterWideControls,
             isSet != self.isSet(for: node, in: metadata)
         else { return nil }
         return ParameterValue(name(for: node), isSet ? "yes" : "no")
     }
 
-    package static func isSetForAnyNode(in metadata: DirectoryState) -> Bool {
+    package static func isSetForAnyNode(in metadata: ClusterMetadata) -> Bool {
         metadata.nodes.keys.contains { isSet(for: $0, in: metadata) }
     }
 
     package static func isMarker(_ name: String) -> Bool { name.hasPrefix(prefix) }
 
-    private static func isSet(for node: NodeID, in metadata: DirectoryState) -> Bool {
+    private static func isSet(for node: NodeID, in metadata: ClusterMetadata) -> Bool {
         metadata.parameters[name(for: node)] == "yes"
     }
 

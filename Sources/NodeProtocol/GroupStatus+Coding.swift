@@ -3,7 +3,7 @@ import Primitives
 import Topology
 
 extension GroupStatus {
-    /// What ``ApplyLevel/growth`` has added.
+    /// What ``FeatureVersion/growth`` has added.
     package func encodeLoad(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: UInt64(clamping: byteCount))
         bytes.append(littleEndian: UInt64(clamping: requestCount))
@@ -16,7 +16,7 @@ extension GroupStatus {
         copiedPercent = Int(min(100, try reader.read(UInt8.self, "part that is copied")))
     }
 
-    /// What ``ApplyLevel/splits`` has added.
+    /// What ``FeatureVersion/splits`` has added.
     package func encodeHalves(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: halves?.middle.rawValue ?? 0)
         bytes.append((halves?.areLarge == true ? 1 : 0) | (halves?.areBusy == true ? 2 : 0))
@@ -28,7 +28,7 @@ extension GroupStatus {
         halves = ShardHalves(middle: middle, areLarge: bits & 1 != 0, areBusy: bits & 2 != 0)
     }
 
-    /// Without the level and the load, which the first release doesn't know.
+    /// Without the feature version and the load, which the first release doesn't know.
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: group.rawValue)
         bytes.append(littleEndian: replica.rawValue)
@@ -42,7 +42,7 @@ extension GroupStatus {
         bytes.append(littleEndian: UInt64(keyCount))
         configuration.encode(into: &bytes)
         bytes.append(isSettled ? 1 : 0)
-        bytes.append(hindrance.rawValue)
+        bytes.append(impairment.rawValue)
         bytes.append(littleEndian: UInt16(followers.count))
         for follower in followers {
             bytes.append(littleEndian: follower.member.replica.rawValue)
@@ -50,12 +50,12 @@ extension GroupStatus {
             bytes.append(littleEndian: follower.matchIndex.rawValue)
             bytes.append(
                 littleEndian: UInt32(clamping: max(0, follower.lastHeardMilliseconds)))
-            bytes.append(follower.hindrance.rawValue)
+            bytes.append(follower.impairment.rawValue)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
-        level = ApplyLevel.first
+        featureVersion = FeatureVersion.first
         group = GroupID(try reader.read(UInt32.self, "group"))
         replica = ReplicaID(try reader.read(UInt64.self, "replica"))
         term = try reader.readTerm("term")
@@ -68,7 +68,7 @@ extension GroupStatus {
         keyCount = try reader.readQuantity("key count")
         configuration = try Configuration(reading: &reader)
         isSettled = try reader.read(UInt8.self, "settled") != 0
-        hindrance = try Hindrance(reading: &reader)
+        impairment = try ReplicaImpairment(reading: &reader)
         followers = []
         for _ in 0..<(try reader.read(UInt16.self, "followers")) {
             let member = try Self.readMember(&reader, "follower")
@@ -77,7 +77,7 @@ extension GroupStatus {
             followers.append(
                 FollowerStatus(
                     member: member, matchIndex: match, lastHeardMilliseconds: silence,
-                    hindrance: try Hindrance(reading: &reader)))
+                    impairment: try ReplicaImpairment(reading: &reader)))
         }
     }
 

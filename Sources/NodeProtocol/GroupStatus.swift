@@ -14,18 +14,18 @@ package struct GroupStatus: Equatable, Sendable {
     package var appliedIndex: LogIndex
     package var lastIndex: LogIndex
     package var keyCount: Int
-    /// The ``ApplyLevel`` of the reporting replica's state.
-    package var level: UInt16
+    /// The ``FeatureVersion`` of the reporting replica's state.
+    package var featureVersion: UInt16
     package var configuration: Configuration
     /// Whether ``configuration`` is committed and not joint.
     package var isSettled: Bool
     /// What keeps the reporting replica from its work.
-    package var hindrance: Hindrance
+    package var impairment: ReplicaImpairment
     /// How far each other member's log is known to agree, and when it was last heard; empty unless this
     /// replica leads.
     package var followers: [FollowerStatus]
     /// What the replica's data takes in memory, and the requests that it has served since its process started. These and
-    /// ``copiedPercent`` are 0 from releases before ``ApplyLevel/growth``.
+    /// ``copiedPercent`` are 0 from releases before ``FeatureVersion/growth``.
     package var byteCount = 0
     package var requestCount = 0
     /// How much of the shard its first learner has.
@@ -42,8 +42,9 @@ package struct GroupStatus: Equatable, Sendable {
     package init(
         group: GroupID, replica: ReplicaID, term: Term, leader: Member?, isLeader: Bool,
         commitIndex: LogIndex, appliedIndex: LogIndex, lastIndex: LogIndex, keyCount: Int,
-        level: UInt16 = ApplyLevel.first, configuration: Configuration, isSettled: Bool,
-        hindrance: Hindrance = .none,
+        featureVersion: UInt16 = FeatureVersion.first, configuration: Configuration,
+        isSettled: Bool,
+        impairment: ReplicaImpairment = .none,
         followers: [FollowerStatus]
     ) {
         self.group = group
@@ -55,10 +56,10 @@ package struct GroupStatus: Equatable, Sendable {
         self.appliedIndex = appliedIndex
         self.lastIndex = lastIndex
         self.keyCount = keyCount
-        self.level = level
+        self.featureVersion = featureVersion
         self.configuration = configuration
         self.isSettled = isSettled
-        self.hindrance = hindrance
+        self.impairment = impairment
         self.followers = followers
     }
 }
@@ -68,7 +69,7 @@ package struct FollowerStatus: Equatable, Sendable {
     package var member: Member
     package var matchIndex: LogIndex
     package var lastHeardMilliseconds: Int
-    package var hindrance: Hindrance
+    package var impairment: ReplicaImpairment
     /// Whether it needs long to apply what another replica has applied; not told to other nodes.
     package var hasApplyBacklog: Bool
     /// Whether it has acknowledged an entry of the leader's term, without which it gets no vote; not told to other nodes.
@@ -76,21 +77,22 @@ package struct FollowerStatus: Equatable, Sendable {
 
     package init(
         member: Member, matchIndex: LogIndex, lastHeardMilliseconds: Int,
-        hindrance: Hindrance = .none, hasApplyBacklog: Bool = false, hasCurrentTerm: Bool = true
+        impairment: ReplicaImpairment = .none, hasApplyBacklog: Bool = false,
+        hasCurrentTerm: Bool = true
     ) {
         self.hasCurrentTerm = hasCurrentTerm
         self.hasApplyBacklog = hasApplyBacklog
         self.member = member
         self.matchIndex = matchIndex
         self.lastHeardMilliseconds = lastHeardMilliseconds
-        self.hindrance = hindrance
+        self.impairment = impairment
     }
 }
 
-/// A replica that must not vote, acknowledge or serve any more: its node may have lost or damaged what it
+/// A replica that must not vote, acknowledge or serve any more: its node may have lost or corrupted what it
 /// promised to keep. It is copied again from its peers under another id (docs/decisions/0010).
 package struct QuarantinedReplica: Equatable, Sendable {
-    /// The end of ``reason`` after a failed checksum comparison. Stored in the journal, so it must not change.
+    /// The end of ``reason`` after a failed checksum comparison. Stored in the WAL, so it must not change.
     package static let divergence = "its state differs from that of the majority"
 
     package var group: GroupID

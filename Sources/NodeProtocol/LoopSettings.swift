@@ -14,13 +14,13 @@ package struct LoopSettings: Sendable {
     package var zone: String
     package var durability: Durability
     package var raft: RaftSettings
-    package var journal: JournalSettings
+    package var wal: WALSettings
     package var limits: NodeLimits
     package var growth: GrowthSettings
     /// How many file descriptors the process can have.
     package var descriptorCount = Int.max
     /// Nodes that found the cluster; 0 for a node of its own.
-    package var founderCount: Int
+    package var initialMemberCount: Int
     /// The client address of a proxy, which is not in the metadata; `nil` on a node.
     package var proxyListener: Address?
     /// Whether the shards' leaders may have `raft.reads = "quorum"`. A node judges by its own setting, and a proxy can't tell.
@@ -71,19 +71,19 @@ package struct LoopSettings: Sendable {
     /// Whether to note each applied entry, for the simulator's checkers.
     package var tracksHistory = false
     /// Whether simple requests skip the questions of routing. The simulator compares both ways.
-    package var takesShortWay = true
-    /// Whether the fast path uses ``ApplyLevel/compactRuns``. Its frames then differ from those of the general path.
+    package var takesFastPath = true
+    /// Whether the fast path uses ``FeatureVersion/compactRuns``. Its frames then differ from those of the general path.
     package var compactsRuns = true
     /// From how many forwarded requests, of how many clients, an event loop sends reads in batches; `nil`: never.
     package var batchingLoad: (requestsPerTick: Int, clientCount: Int)? = (200, 8)
     /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
     package var applyPauseMilliseconds = 0
-    /// What database 0 of standalone clients is until the cluster's directory is known, which decides it.
+    /// What database 0 of standalone clients is until the cluster's metadata is known, which decides it.
     package var plainDatabaseZero: DatabaseID
     package var password: Explicit<[UInt8]?>
-    /// Whether the user `default` goes by the settings, whatever the directory has.
+    /// Whether the user `default` goes by the settings, whatever the metadata has.
     package var unlocksDefaultUser: Bool
-    /// How long requests wait after the start for the directory to catch up (``UserKnowledge``).
+    /// How long requests wait after the start for the metadata to catch up (``UserKnowledge``).
     package var userPatienceMilliseconds = 0
     /// Gives so many bytes that nobody can guess, for `ACL GENPASS` alone.
     package var drawSecret: (@Sendable (Int) -> [UInt8])?
@@ -102,8 +102,8 @@ package struct LoopSettings: Sendable {
     package var standaloneParkMilliseconds = shortestLeaderWaitMilliseconds
     /// How long a proposal's fate is followed before its client is told that it is unknown.
     package var unknownMilliseconds = shortestLeaderWaitMilliseconds
-    /// The highest apply level that the node knows. The simulator has older releases.
-    package var applyLevel = ApplyLevel.newest
+    /// The highest feature version that the node knows. The simulator has older releases.
+    package var featureVersion = FeatureVersion.newest
     /// A bug planted to see the simulator find it; never set outside it.
     package var fault: NodeFault?
 
@@ -118,18 +118,18 @@ package struct LoopSettings: Sendable {
         durability = node.durability
         raft = RaftSettings(node)
         // Segments consist of 8-byte words.
-        journal = JournalSettings(
+        wal = WALSettings(
             segmentByteCount: node.segmentByteCount / 8 * 8, durability: durability)
-        journal.isArchived = node.retentionMilliseconds > 0
+        wal.isArchived = node.retentionMilliseconds > 0
         limits = node.limits
         // The loops share it equally.
         limits.snapshotTransferByteCount /= loopCount
         growth = node.cluster.growth
-        founderCount = node.cluster.seeds.count
+        initialMemberCount = node.cluster.seeds.count
         plainDatabaseZero = node.cluster.plainDatabaseZero
         stateCheckMilliseconds = node.stateCheckMilliseconds
         // The archive's recovery window advances with the heartbeats.
-        idleMilliseconds = journal.isArchived ? nil : Self.standardIdleMilliseconds
+        idleMilliseconds = wal.isArchived ? nil : Self.standardIdleMilliseconds
         allowsDebug = node.allowsDebug
         password = node.passwordBytes
         unlocksDefaultUser = node.unlocksDefaultUser
@@ -137,9 +137,9 @@ package struct LoopSettings: Sendable {
     }
 
     /// The defaults without state checks and sleep, for an event loop outside a running node.
-    package init(nodeID: NodeID, journal: JournalSettings) {
+    package init(nodeID: NodeID, wal: WALSettings) {
         self.init(nodeID: nodeID, .standard, loopCount: 1)
-        self.journal = journal
+        self.wal = wal
         stateCheckMilliseconds = 0
         idleMilliseconds = nil
     }

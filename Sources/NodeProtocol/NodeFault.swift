@@ -1,6 +1,6 @@
 /// Bugs of the loop core that the simulator must be able to find.
 package enum NodeFault: String, CaseIterable, Sendable {
-    /// A node is let in though its data folder is an old copy.
+    /// A node is let in though its data directory is an old copy.
     case oldCopyAdmitted
     /// "Not done" is answered for an entry whose fate is open.
     case notDoneForCommitted
@@ -69,15 +69,15 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case scriptOrderByAddress
     /// How much a script may do depends on the replica's clock.
     case scriptLimitByClock
-    /// The cluster's apply level rises though some nodes don't know the next one.
+    /// The cluster's feature version rises though some nodes don't know the next one.
     case levelRaisedEarly
-    /// The same, and a replica leaves out entries of a level that it doesn't know.
+    /// The same, and a replica leaves out entries of a feature version that it doesn't know.
     case laterEntriesSkipped
     /// Shards without a leader wait for nodes that an operator has given up.
     case lostNodesAwaited
     /// Messages of Raft take the link alone, however long it is silent.
     case noRaftDatagrams
-    /// Subscribers stay connected when the home of their channel is lost.
+    /// Subscribers stay connected when the owner of their channel is lost.
     case silentGap
     /// Each channel is ordered by its hash slot.
     case channelsWithoutHub
@@ -109,7 +109,7 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case plannerForgetsMoves
     /// The planner places copies as if no node had a zone.
     case zoneIgnored
-    /// A founded shard's log is applied to the slots that the directory gives it today.
+    /// A bootstrapped shard's log is applied to the slots that the metadata gives it today.
     case childFromDirectory
     /// A shard takes a snapshot, and drops its log, before its child has a snapshot.
     case parentSnapshotEarly

@@ -5,7 +5,7 @@ package enum FrameType: UInt8, Sendable {
     /// A part of a shard's snapshot.
     case snapshotChunk = 2
     /// A message between the homes of two nodes.
-    case home = 3
+    case controlPlane = 3
     /// A replica's hash of its state.
     case stateReport = 4
     /// Requests of standalone clients, for the leaders of their shards.
@@ -16,11 +16,11 @@ package enum FrameType: UInt8, Sendable {
     case sizedConsensus = 7
     /// The same, for what has come by datagrams. It takes no link.
     case datagram = 8
-    /// A ``MemoryNotice``, from level 6 on.
+    /// A ``MemoryNotice``, from feature version 6 on.
     case memory = 9
-    /// A ``PeerQuery`` or its answer, between releases that know level 13.
+    /// A ``PeerQuery`` or its answer, between releases that know feature version 13.
     case query = 10
-    /// A ``SharedHeartbeat``, from level 15 on.
+    /// A ``SharedHeartbeat``, from feature version 15 on.
     case sharedHeartbeat = 11
 }
 

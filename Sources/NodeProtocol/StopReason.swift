@@ -4,7 +4,7 @@ package enum StopReason: Equatable, Sendable {
     case diskFailure(String)
     /// Another live process runs with this node's identity.
     case clonedIdentity(String)
-    /// The folder can't be used as it is.
+    /// The directory can't be used as it is.
     case unusable(String)
 
     /// Marks the exit message of a node that was removed from the cluster, for programs that read the log.

@@ -2,13 +2,13 @@ import Commands
 import Primitives
 import Topology
 
-/// The users as a loop knows them: those of the directory, and `default` by the settings while that has none of this name.
+/// The users as a loop knows them: those of the metadata, and `default` by the settings while that has none of this name.
 package struct UserTable: Sendable {
     package struct Entry: Sendable {
         /// With this node's `security.password` in it.
         package let user: User
         /// `nil`: all.
-        package let rights: Rights?
+        package let permissions: UserPermissions?
         /// 0 for `default`, which can't be removed.
         package let createdEpoch: UInt64
     }
@@ -32,9 +32,9 @@ package struct UserTable: Sendable {
         return entry
     }
 
-    package var hasRestrictions: Bool { entries.values.contains { $0.rights != nil } }
+    package var hasRestrictions: Bool { entries.values.contains { $0.permissions != nil } }
 
-    /// - Returns: Whether the directory's users are others than before.
+    /// - Returns: Whether the metadata's users are others than before.
     package mutating func follow(_ users: SortedMap<UserName, UserRecord>) -> Bool {
         guard users != records else { return false }
         var made = SortedMap<UserName, Entry>()
@@ -54,7 +54,8 @@ package struct UserTable: Sendable {
 
     private func entry(of user: User, named name: UserName, createdEpoch: UInt64) -> Entry {
         Entry(
-            user: user.resolved(setting: setting), rights: Rights(of: user, named: name),
+            user: user.resolved(setting: setting),
+            permissions: UserPermissions(of: user, named: name),
             createdEpoch: createdEpoch)
     }
 
@@ -73,7 +74,8 @@ package struct UserTable: Sendable {
     package func login(as name: UserName, proofs: [PasswordDigest]) -> Login? {
         guard let entry = entries[name], entry.user.admits(proofs) else { return nil }
         return Login(
-            user: name, createdEpoch: entry.createdEpoch, rights: entry.rights, proofs: proofs)
+            user: name, createdEpoch: entry.createdEpoch, permissions: entry.permissions,
+            proofs: proofs)
     }
 
     private static func visible(_ text: [UInt8]) -> [UInt8] {
@@ -87,7 +89,7 @@ package struct Login: Sendable {
     /// Of the user: one that is removed and made again is another one.
     package var createdEpoch: UInt64 = 0
     /// `nil`: all.
-    package var rights: Rights?
+    package var permissions: UserPermissions?
     /// What it has logged in with, to look again once the node knows the newest users.
     package var proofs: [PasswordDigest] = []
 }
@@ -100,7 +102,7 @@ extension Login {
 package enum UserKnowledge: Equatable, Sendable {
     /// It knows no cluster.
     case none
-    /// Requests wait for the directory to catch up, but no longer than this: shards go on without it.
+    /// Requests wait for the metadata to catch up, but no longer than this: shards go on without it.
     case awaited(until: Instant)
     case old
     case current

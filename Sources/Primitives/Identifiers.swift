@@ -39,21 +39,21 @@ package struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertibl
     package var description: String { "\(rawValue)" }
 }
 
-/// A Raft group: 0 is the directory, every other one replicates the shard of the same number.
+/// A Raft group: 0 is the metadata group, every other one replicates the shard of the same number.
 package struct GroupID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt32
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { "\(rawValue)" }
 
-    package static let directory = GroupID(0)
+    package static let metadata = GroupID(0)
 
     /// Shard 3 splits into itself and 10003; the next one that comes from either is 20003.
     private static let generationStep: UInt32 = 10_000
 
     /// Whether the shard has come from a split.
     package var isChild: Bool { rawValue >= Self.generationStep }
-    /// The founded shard that this one is, or has come from.
+    /// The bootstrapped shard that this one is, or has come from.
     package var family: GroupID { GroupID(rawValue % Self.generationStep) }
     /// The number of the family's next shard, if this is its last one.
     package var nextOfFamily: GroupID { GroupID(rawValue + Self.generationStep) }
@@ -109,7 +109,7 @@ package func hexadecimal(_ value: UInt64, digitCount: Int) -> String {
     return String(repeating: "0", count: digitCount - digits.count) + digits
 }
 
-/// One cluster, from its founding on; never 0.
+/// One cluster, from its bootstrap on; never 0.
 package struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }

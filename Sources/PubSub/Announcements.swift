@@ -5,9 +5,9 @@ import Sessions
 import ShardState
 
 /// Sends the messages of transactions and scripts to their channels' homes, as a client would. Only used below
-/// ``ApplyLevel/loggedMessages``, because older releases don't know the requests of ``MessageRelay``.
+/// ``FeatureVersion/loggedMessages``, because older releases don't know the requests of ``MessageRelay``.
 ///
-/// A message is sent once. If its home doesn't confirm it, that home is told of the doubt until it confirms that. The
+/// A message is sent once. If its owner doesn't confirm it, that owner is told of the doubt until it confirms that. The
 /// reply waits for it too, for a while: what the client publishes next must not reach a subscriber who has missed this.
 package struct Announcements {
     private struct Request {
@@ -17,7 +17,7 @@ package struct Announcements {
         let numbers: [UInt64]
     }
 
-    /// The requests to one home, in a session of their own: a home that is down delays no other one's.
+    /// The requests to one owner, in a session of their own: an owner that is down delays no other one's.
     private struct Line {
         let session: SessionIndex
         var requests = Deque<Request>()
@@ -120,7 +120,7 @@ package struct Announcements {
         }
         while let ended = endedTerms.first, ended.number < waiting.keys.first ?? .max {
             endedTerms.removeFirst()
-            guard let slots = services.cluster.directory.slots(of: ended.group).first else {
+            guard let slots = services.cluster.metadata.slots(of: ended.group).first else {
                 continue
             }
             requests.append(
@@ -138,13 +138,13 @@ package struct Announcements {
     private mutating func line(
         to slot: SlotID, adding request: Request, now: Moment, using services: inout LoopServices
     ) -> (session: SessionIndex, isNew: Bool) {
-        let group = services.cluster.directory.shard(of: slot) ?? .directory
+        let group = services.cluster.metadata.shard(of: slot) ?? .metadata
         let isNew = lines.index(of: group) == nil
         if isNew {
             let session = services.connections.open(.split, now: now)
             // The first slot stays with its shard when that splits.
             services.connections[session].shardSlot =
-                services.cluster.directory.slots(of: group).first.map { SlotID($0.lowerBound) }
+                services.cluster.metadata.slots(of: group).first.map { SlotID($0.lowerBound) }
                 ?? slot
             lines[group] = Line(session: session)
         }
@@ -194,7 +194,7 @@ package struct Announcements {
     }
 }
 
-/// How long a doubt waits after the last ones: a home that refuses at once is not asked without end.
+/// How long a doubt waits after the last ones: an owner that refuses at once is not asked without end.
 private let doubtPauseMilliseconds = 50
 /// A script's messages are sent in slices of this size, so many of which may be unconfirmed.
 private let (sliceCount, openSliceCount) = (1000, 8)

@@ -7,7 +7,7 @@ import Topology
 /// A loop's ends of its feeds: one for each shard that its clients listen to (``FeedChunk``).
 ///
 /// An interrupted feed resumes at its ``FeedPosition``, at any later leader that still has the records behind it. Below
-/// ``ApplyLevel/loggedMessages`` it has no position, and only survives a leadership transfer. Everything else is a *gap*.
+/// ``FeatureVersion/loggedMessages`` it has no position, and only survives a leadership transfer. Everything else is a *gap*.
 package struct Feeds {
     package struct Feed {
         /// Where it is open; `nil` while it isn't.
@@ -211,7 +211,7 @@ package struct Feeds {
     ) {
         let isWaiting =
             self[group].awaitedNumber > self[group].position
-            && services.cluster.directory.level >= ApplyLevel.announcedChanges
+            && services.cluster.metadata.featureVersion >= FeatureVersion.announcedChanges
         let number = isWaiting ? self[group].awaitedNumber : 0
         let isUrgent = isWaiting && services.settings.expectsLeadersWithoutLeases
         let isDue = now.milliseconds(since: self[group].announcedAt) >= FeedTimes.beat
@@ -223,7 +223,7 @@ package struct Feeds {
         }
         self[group].announcedAt = now
         let loop = services.cluster.loop(of: group)
-        for member in services.cluster.directory.shards[group]?.replicas ?? [] {
+        for member in services.cluster.metadata.shards[group]?.replicas ?? [] {
             var target = ForwardTarget.node(member.node)
             if member.node == services.settings.nodeID {
                 target = loop == services.settings.loopIndex ? .here(.zero) : .loop(loop)

@@ -161,8 +161,8 @@ package struct MessageRelay {
 
     /// Moves a slice of new messages into their lines, after rerouting the earlier ones if a shard has split.
     private mutating func route(using services: inout LoopServices) {
-        if slotTable != services.cluster.directory.slotTable {
-            slotTable = services.cluster.directory.slotTable
+        if slotTable != services.cluster.metadata.slotTable {
+            slotTable = services.cluster.metadata.slotTable
             var items: [Item] = []
             for index in 0..<lines.count {
                 items += exchange(&lines[valueAt: index].items, with: [])
@@ -185,7 +185,7 @@ package struct MessageRelay {
     }
 
     private mutating func enqueue(_ item: Item) {
-        let owner = slotTable.range(of: item.relayed.message.slot)?.shard ?? .directory
+        let owner = slotTable.range(of: item.relayed.message.slot)?.shard ?? .metadata
         lines[owner, default: Line()].items.append(item)
     }
 

@@ -35,7 +35,7 @@ package struct Monitors {
             line.append(contentsOf: " \"".utf8)
             if secrets.contains(position) {
                 line.append(contentsOf: redacted)
-            } else if position == 0, let count = ScriptRights.nameByteCount(in: request[0]) {
+            } else if position == 0, let count = ScriptPermissions.nameByteCount(in: request[0]) {
                 append(escaped: request[0].extracting(..<count), to: &line)
             } else {
                 append(escaped: request[position], to: &line)

@@ -8,7 +8,7 @@ extension Subscribers {
     func isMet(_ dependency: FeedDependency, of group: GroupID, _ services: borrowing LoopServices)
         -> Bool
     {
-        guard let source = services.cluster.directory.shard(of: dependency.slot), feeds.has(source)
+        guard let source = services.cluster.metadata.shard(of: dependency.slot), feeds.has(source)
         else { return true }
         // The entry may be that of a child which this loop has yet to learn of, even a child of `group`.
         if splitMarks.contains(where: { $1.parent == source && $0 <= dependency.slot }) {

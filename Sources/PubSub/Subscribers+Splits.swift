@@ -7,7 +7,7 @@ struct SplitMark {
     let parent: GroupID
     /// The term after which the child's first one comes; 0 if that isn't known.
     let term: Term
-    /// Where the child's feed resumes, from ``ApplyLevel/loggedMessages`` on.
+    /// Where the child's feed resumes, from ``FeatureVersion/loggedMessages`` on.
     let start: FeedPosition?
     let since: Instant
     /// The parent's ``Feeds/Feed/position`` at the mark.
@@ -21,7 +21,7 @@ struct SplitMark {
 extension Subscribers {
     /// Acts on the slots that have got another shard in the loop's view.
     package mutating func followSlots(now: Instant, using services: inout LoopServices) {
-        let (former, present) = (slotTable, services.cluster.directory.slotTable)
+        let (former, present) = (slotTable, services.cluster.metadata.slotTable)
         guard former != present else { return }
         slotTable = present
         for range in present.ranges {
@@ -50,7 +50,7 @@ extension Subscribers {
         let name = bytes.extracting(record.name)
         guard name.count == 2, name[1] < SlotID.count >> 8 else { return }
         let slot = SlotID(UInt16(name[0]) | UInt16(name[1]) << 8)
-        if services.cluster.directory.shard(of: slot) == parent {
+        if services.cluster.metadata.shard(of: slot) == parent {
             invalidateAll(of: parent, using: &services)
         }
         if splitMarks[slot] == nil {
@@ -65,7 +65,7 @@ extension Subscribers {
     /// Lets the feeds of children go on, or gives them up if they have waited too long.
     mutating func matchSplitMarks(now: Instant, using services: inout LoopServices) {
         for (slot, mark) in splitMarks {
-            guard let child = services.cluster.directory.shard(of: slot), child != mark.parent
+            guard let child = services.cluster.metadata.shard(of: slot), child != mark.parent
             else {
                 if Self.isOverdue(since: mark.since, now: now, services) {
                     splitMarks[slot] = nil

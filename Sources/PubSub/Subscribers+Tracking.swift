@@ -103,7 +103,7 @@ extension Subscribers {
         }
         if writer != 0, !readers.isEmpty, !staysTracked { feeds.tell(group, .untrack, name: name) }
         if services.cluster.spreads(database),
-            let owner = services.cluster.directory.shard(of: services.cluster.slot(byRules: key)),
+            let owner = services.cluster.metadata.shard(of: services.cluster.slot(byRules: key)),
             owner != group
         {
             for reader in trackedKeys.readers(of: key, in: owner) {
@@ -133,7 +133,7 @@ extension Subscribers {
             tracked($0, services) != nil
         }
         if notice != .stale, !readers.isEmpty,
-            let owner = services.cluster.directory.shard(of: SlotID(key: key)),
+            let owner = services.cluster.metadata.shard(of: SlotID(key: key)),
             feeds.track(key, after: notice, at: owner)
         {
             for reader in readers { _ = trackedKeys.add(key, of: owner, reader: reader) }
@@ -153,7 +153,7 @@ extension Subscribers {
         _ key: [UInt8], for reader: SessionReference, _ services: borrowing LoopServices
     ) {
         for slot in [SpreadRules.homeSlot, SlotID(key: key.span)] {
-            guard let group = services.cluster.directory.shard(of: slot),
+            guard let group = services.cluster.metadata.shard(of: slot),
                 trackedKeys.remove(reader: reader, of: key.span, in: group)
             else { continue }
             feeds.tell(group, .untrack, name: key)

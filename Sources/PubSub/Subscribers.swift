@@ -101,12 +101,12 @@ package struct Subscribers: ~Copyable {
         changes.isEmpty && !monitors.areThere && !listens(index)
     }
 
-    /// Whether rights allow all that a client is subscribed to.
-    package func mayGoOn(_ index: SessionIndex, by rights: Rights) -> Bool {
+    /// Whether permissions allow all that a client is subscribed to.
+    package func mayGoOn(_ index: SessionIndex, by permissions: UserPermissions) -> Bool {
         !listens(index)
             || TopicKind.allCases.allSatisfy { kind in
                 clients[index].names[Int(kind.rawValue)].items.allSatisfy {
-                    rights.allows(channel: $0.name, isPattern: kind == .pattern)
+                    permissions.allows(channel: $0.name, isPattern: kind == .pattern)
                 }
             }
     }
@@ -200,7 +200,7 @@ package struct Subscribers: ~Copyable {
             cost.addSubscription(to: name)
             if topics[kind].index(of: name.span) == nil { cost.addTopic(kind, name) }
         }
-        return budget.admits(cost, of: index, shardCount: services.cluster.directory.shards.count)
+        return budget.admits(cost, of: index, shardCount: services.cluster.metadata.shards.count)
     }
 
     /// Begins a `SUBSCRIBE` or one of its like. It is confirmed once the leaders concerned have answered.
@@ -277,7 +277,7 @@ package struct Subscribers: ~Copyable {
         // Subscriptions that arrive meanwhile must not starve the publisher.
         let known = changes.takeAwaited(by: index)
         guard !changes.isEmpty,
-            let group = services.cluster.directory.shard(
+            let group = services.cluster.metadata.shard(
                 of: services.channelOwners.slot(of: channel, kind)), feeds.has(group)
         else { return nil }
         var number: UInt64 = 0
@@ -398,7 +398,7 @@ package struct Subscribers: ~Copyable {
         }
     }
 
-    /// Whether any shard may have something for the topic, and not its home alone.
+    /// Whether any shard may have something for the topic, and not its owner alone.
     static func isWide(_ kind: TopicKind, _ name: [UInt8]) -> Bool {
         kind == .pattern || kind == .prefix || kind == .channel && EventChannel.isOne(name.span)
     }
@@ -408,7 +408,7 @@ package struct Subscribers: ~Copyable {
         _ kind: TopicKind, _ name: [UInt8], by group: GroupID, _ cluster: borrowing ClusterView
     ) -> Bool {
         guard kind == .shardChannel else { return false }
-        return cluster.directory.shard(of: SlotID(key: name.span)) != group
+        return cluster.metadata.shard(of: SlotID(key: name.span)) != group
     }
 
     private func listensToHashSlot(
@@ -424,10 +424,10 @@ package struct Subscribers: ~Copyable {
     private func groups(of kind: TopicKind, _ name: [UInt8], _ services: borrowing LoopServices)
         -> [GroupID]
     {
-        if Self.isWide(kind, name) { return services.cluster.directory.shards.keys }
+        if Self.isWide(kind, name) { return services.cluster.metadata.shards.keys }
         guard let hub = services.cluster.channelHub else { return [] }
         guard listensToHashSlot(kind, name, services),
-            let owner = services.cluster.directory.shard(of: SlotID(key: name.span)), owner != hub
+            let owner = services.cluster.metadata.shard(of: SlotID(key: name.span)), owner != hub
         else { return [hub] }
         return [hub, owner]
     }
@@ -440,7 +440,7 @@ package struct Subscribers: ~Copyable {
         let isHub = group == cluster.channelHub
         for kind in TopicKind.allCases {
             for item in topics[kind].items {
-                let home = cluster.directory.shard(of: SlotID(key: item.name.span))
+                let home = cluster.metadata.shard(of: SlotID(key: item.name.span))
                 guard
                     isHub || item.value.listensToHashSlot && home == group
                         || Self.isWide(kind, item.name)

@@ -35,7 +35,7 @@ package struct BusyKeySearch {
             guard let machine = shards[index].machine else { break }
             let end = machine.forEachListed(
                 in: id, from: start, budget: &budget, now: now.wallMilliseconds
-            ) { key, known in add(key, known, in: id, waiters: machine.waiters) }
+            ) { key, known in add(key, known, in: id, blockedClients: machine.blockedClients) }
             if let end { start = end } else { (database, start) = (database + 1, 0) }
         }
         place = (shard, database, start)
@@ -47,7 +47,7 @@ package struct BusyKeySearch {
 
     private mutating func add(
         _ key: Span<UInt8>, _ known: ListedKey, in database: DatabaseID,
-        waiters: borrowing WaiterQueue
+        blockedClients: borrowing BlockedClientQueue
     ) {
         switch known {
         case .stream(let load):
@@ -69,7 +69,7 @@ package struct BusyKeySearch {
             next.add(
                 BusyKeys.Lock(
                     name: name, holderCount: holderCount,
-                    waitingCount: waiters.count(waitingFor: name.hash), end: end))
+                    waitingCount: blockedClients.count(waitingFor: name.hash), end: end))
         case .shardedStream(let origin):
             next.add(shardedStream: BusyKeys.Name(origin, in: database, key: key))
         }

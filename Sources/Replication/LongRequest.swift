@@ -29,7 +29,7 @@ extension Replicas {
         _ byteCount: Int, to shard: ShardIndex, using services: borrowing LoopServices
     ) -> Bool {
         byteCount > 2 * services.settings.partByteCount
-            && shards[shard].level >= ApplyLevel.parts
+            && shards[shard].featureVersion >= FeatureVersion.parts
     }
 
     /// Whether a request must wait until the shard's long request is in the log: it is long itself, or comes from the

@@ -5,7 +5,7 @@ import ShardState
 
 /// A loop's part of a `WAIT`.
 package struct ReplicaWait: Sendable {
-    let wish: ReplicaWish
+    let options: WaitOptions
     /// For each of the loop's shards that the connection has written to, the entry that is not
     /// before its last write.
     let written: [(shard: ShardIndex, index: LogIndex)]
@@ -77,7 +77,7 @@ package struct ReplicaWaits: ~Copyable {
 
     /// The waits of a connection.
     func numbers(of connection: NodeConnection) -> [UInt64] {
-        waits.compactMap { $0.1.wish.connection == connection ? $0.0 : nil }
+        waits.compactMap { $0.1.options.connection == connection ? $0.0 : nil }
     }
 
     /// A shard has another leader, other followers or a shorter log.
@@ -124,18 +124,18 @@ extension Replicas {
     ///
     /// `session` is given if the connection belongs to this loop; all its writes are answered. `number` is the gather's.
     package mutating func wait(
-        for wish: ReplicaWish, of session: SessionIndex?, number: UInt64, now: Moment,
+        for options: WaitOptions, of session: SessionIndex?, number: UInt64, now: Moment,
         using services: inout LoopServices
     ) {
         let written = shards.indices.filter { shard in
-            wish.groups.contains(shards[shard].group)
+            options.groups.contains(shards[shard].group)
                 || session.map { services.connections[$0].lastWrite(to: shard) > 0 } ?? false
         }
-        let milliseconds = Int(min(wish.milliseconds, longestMilliseconds))
+        let milliseconds = Int(min(options.milliseconds, longestMilliseconds))
         waits.add(
             ReplicaWait(
-                wish: wish, written: written.map { ($0, shards[$0].resolvedIndex) },
-                deadline: wish.milliseconds == 0
+                options: options, written: written.map { ($0, shards[$0].resolvedIndex) },
+                deadline: options.milliseconds == 0
                     ? nil : now.boot.advanced(milliseconds: milliseconds)),
             number: number)
         check(number, now: now, using: &services)
@@ -181,20 +181,20 @@ extension Replicas {
         guard let wait = waits[number] else { return }
         services.statistics.waitChecks += 1
         let count = followerCount(of: wait)
-        if count >= wait.wish.count || wait.deadline.map({ $0 <= now.boot }) ?? false {
+        if count >= wait.options.count || wait.deadline.map({ $0 <= now.boot }) ?? false {
             return end(number, count)
         }
         // The number of followers can't be confirmed here any more.
         if wait.deadline == nil,
-            wait.wish.limit < wait.wish.count
+            wait.options.limit < wait.options.count
                 || wait.written.contains(where: { !shards[$0.shard].isLeader })
         {
             return end(number, nil)
         }
-        let followers = Int(clamping: wait.wish.count)
+        let followers = Int(clamping: wait.options.count)
         for (shard, index) in wait.written
         where followers <= shards[shard].raft.configuration.members.count
-            && followerCount(of: shard, having: index) < wait.wish.count
+            && followerCount(of: shard, having: index) < wait.options.count
         {
             // What the log has lost since is not waited for: it was not done.
             return waits.watch(
@@ -205,7 +205,7 @@ extension Replicas {
 
     /// How many followers have all that was written.
     private func followerCount(of wait: ReplicaWait) -> Int64 {
-        var count = wait.wish.limit
+        var count = wait.options.limit
         for shard in shards.indices
         where shards[shard].isLeader && shards[shard].kind == .shard {
             count = min(count, followerCount(of: shard, having: .zero))

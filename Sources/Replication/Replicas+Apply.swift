@@ -63,7 +63,7 @@ extension Replicas: ApplyHost {
     }
 
     private var hasReadsToServe: Bool {
-        @inline(__always) get { blocked.hasRunnableWakeup { shards[$0].loan == nil } }
+        @inline(__always) get { blocked.hasRunnableWakeup { shards[$0].offload == nil } }
     }
 
     private mutating func applyBacklog(budget: Int, now: Moment, using services: inout LoopServices)
@@ -129,7 +129,8 @@ extension Replicas: ApplyHost {
                     "group \(shards[index].group) has committed entry \(next) and lost it")
             }
             if let unknown = EntryApplier.unknownPart(
-                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel),
+                of: entry, for: shards[index].ownedMachine,
+                knowing: services.settings.featureVersion),
                 services.settings.fault != .laterEntriesSkipped
             {
                 halt(index, before: entry, unknown, using: &services)
@@ -161,7 +162,8 @@ extension Replicas: ApplyHost {
         case _
         where services.settings.fault == .laterEntriesSkipped
             && EntryApplier.unknownPart(
-                of: entry, for: shards[index].ownedMachine, knowing: services.settings.applyLevel)
+                of: entry, for: shards[index].ownedMachine,
+                knowing: services.settings.featureVersion)
                 != nil:
             applying.number = applying.commandCount
         case .command where entry.index == shards[index].lifecycle.splitIndex:
@@ -179,7 +181,7 @@ extension Replicas: ApplyHost {
             shards[index].noteWork(services.executor.workInTurn &- workBefore)
             if applying.context.report.isSuspended {
                 scheduler.suspend(applying)
-                lend(index, now: now, using: &services)
+                beginOffload(index, now: now, using: &services)
                 return cost
             }
             if let unknown = applying.unknown {
@@ -204,7 +206,7 @@ extension Replicas: ApplyHost {
             if let configuration = try? Configuration(reading: &reader) {
                 shards[index].appliedConfiguration = configuration
             }
-            // The home core waits until a configuration is committed.
+            // The control plane waits until a configuration is committed.
             shards[index].hasNews = true
         }
         applier.end()
@@ -222,9 +224,9 @@ extension Replicas: ApplyHost {
             }
             keepForReuse(&batch.operations)
         }
-        if entry.kind == .command, shards[index].kind == .directory {
-            publishDirectory(shards[index].ownedMachine.directory, using: &services)
-            checkDirectoryState(of: index, at: entry.index, using: &services)
+        if entry.kind == .command, shards[index].kind == .metadata {
+            publishMetadata(shards[index].ownedMachine.metadata, using: &services)
+            checkMetadataState(of: index, at: entry.index, using: &services)
         }
         if shards[index].machine?.relaysCaptures == true, shards[index].isLeader {
             add(.capturesChanged(shards[index].group))
@@ -252,7 +254,7 @@ extension Replicas: ApplyHost {
         return applier.begin(entry, batch: consume batch, services)
     }
 
-    /// The applier of the shard's next entry. The state must not be lent.
+    /// The applier of the shard's next entry. The state must not be offloaded.
     @inline(__always)
     func applier(for index: ShardIndex, now: Moment) -> EntryApplier {
         EntryApplier(
@@ -286,10 +288,10 @@ extension Replicas: ApplyHost {
             where local.waitingReads[number]?.database == database {
                 retryRead(number, on: shard, context: context, now: now, using: &services)
             }
-        case .waitersLeft(let key): propose(.nextTurn, of: key, to: shard, using: &services)
-        case .unblocked(let number, let waiter, let ticket, let ending):
+        case .blockedClientsLeft(let key): propose(.nextTurn, of: key, to: shard, using: &services)
+        case .unblocked(let number, let blockedClient, let ticket, let ending):
             let place = WaitingPlace(shard: shard, number: number, isRead: false)
-            answerUnblocked(ticket, waiter, place, ending, using: &services)
+            answerUnblocked(ticket, blockedClient, place, ending, using: &services)
         case .dropped(let number, let slot, let ticket):
             let place = WaitingPlace(shard: shard, number: number, isRead: false)
             noteEnd(of: place, for: ticket, using: &services)

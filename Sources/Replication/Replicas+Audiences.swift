@@ -49,7 +49,9 @@ extension Replicas {
     /// Names the keyspace events of the open batch's next commands, because replicas learn of `CONFIG SET` at different times.
     @inline(never)
     mutating func logEventClasses(to shard: ShardIndex) {
-        guard shards[shard].kind == .shard, shards[shard].level >= ApplyLevel.loggedMessages else {
+        guard shards[shard].kind == .shard,
+            shards[shard].featureVersion >= FeatureVersion.loggedMessages
+        else {
             return
         }
         let logged = eventClasses.subtracting(.miss)
@@ -92,7 +94,7 @@ extension Replicas {
         guard let shard = shardIndexes[chunk.group] else { return false }
         let local = shards[shard].local
         let (machine, stamp) = (shards[shard].machine, shards[shard].appliedStamp)
-        let hadShardedStreams = shards[shard].loan?.summary.hasShardedStreams ?? false
+        let hadShardedStreams = shards[shard].offload?.summary.hasShardedStreams ?? false
         hasAudience = true
         // A new leader may now await this listener.
         if local.audience.term != shards[shard].raft.term { shards[shard].viewTurn = 0 }
@@ -101,7 +103,7 @@ extension Replicas {
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
                 && shards[shard].raft.hasLease(now: now),
             mayClockStop: shards[shard].raft.settings.leaseMilliseconds == 0
-                && shards[shard].level >= ApplyLevel.announcedChanges, now: now.boot,
+                && shards[shard].featureVersion >= FeatureVersion.announcedChanges, now: now.boot,
             rulesVersion: machine?.spreadRules.version ?? .max, machine: machine
         ) { key in
             // The entries of a sharded stream are in other shards.
@@ -155,7 +157,7 @@ extension Replicas {
     mutating func prepareToPublish(
         to shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) -> Bool {
-        guard shards[shard].view.level >= ApplyLevel.channelHub else { return true }
+        guard shards[shard].view.featureVersion >= FeatureVersion.channelHub else { return true }
         if shards[shard].ownedMachine.outbox.byteCount > outboxBacklogByteCount,
             shards[shard].local.outboxProgress.isDraining(now: now.boot)
         {

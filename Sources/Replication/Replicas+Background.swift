@@ -64,12 +64,12 @@ extension Replicas {
     /// Begins to load a snapshot, once the cluster's hash secret is known and the state that it replaces is freed.
     private mutating func startLoad(using services: inout LoopServices) {
         let next = snapshots.loader.next { group in
-            services.cluster.directory.shards[group.family] != nil
+            services.cluster.metadata.shards[group.family] != nil
                 && shardIndexes[group].flatMap { shards[$0].machine?.hasGarbage } == false
         }
         guard let next else { return }
         snapshots.loader.start(
-            next, hashSecret: services.cluster.directory.hashSecret, compactLimits: compactLimits,
+            next, hashSecret: services.cluster.metadata.hashSecret, compactLimits: compactLimits,
             into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
     }
@@ -99,7 +99,8 @@ extension Replicas {
             logLoader.narrow(index, to: shards[index].raft.unloadedIndexes)
             if let read = logLoader.readAhead(
                 of: index,
-                applied: shards[index].loan?.waiting?.cursor.previous ?? shards[index].appliedIndex,
+                applied: shards[index].offload?.waiting?.cursor.previous
+                    ?? shards[index].appliedIndex,
                 committed: shards[index].raft.commitIndex)
             {
                 request(read, .payloads, using: &services)
@@ -129,7 +130,7 @@ extension Replicas {
 
     /// The next start verifies the file again, and quarantines the replica only if the corruption persists.
     private mutating func failLoad(
-        of file: JournalFile, _ reason: String, using services: inout LoopServices
+        of file: WALFile, _ reason: String, using services: inout LoopServices
     ) {
         runState.fail()
         services.outbox.add(.stop(.diskFailure("\(file) can't be loaded: \(reason)")))
@@ -153,7 +154,7 @@ extension Replicas {
             isLoading || shards[index].machine?.isLoading == true
             || shards[index].appliedIndex < shards[index].raft.commitIndex
                 && shards[index].heldByteCount > limit
-        if services.cluster.directory.level >= ApplyLevel.appliedIndexes {
+        if services.cluster.metadata.featureVersion >= FeatureVersion.appliedIndexes {
             // A snapshot's index counts as applied before the snapshot is loaded.
             let applied = shards[index].isReady ? shards[index].appliedIndex : LogIndex(1)
             shards[index].raft.noteApplied(applied, now: now)

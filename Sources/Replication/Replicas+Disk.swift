@@ -5,21 +5,21 @@ import Sessions
 import ShardState
 
 extension Replicas {
-    /// Closes the journal's open batch, if it holds anything.
-    mutating func flushJournal(now: Moment, using services: inout LoopServices) {
-        guard journal.hasOpenRecords,
-            let batch = diskQueue.enqueue({ journal.flush(now: now, into: &$0) })
+    /// Closes the WAL's open batch, if it holds anything.
+    mutating func flushWAL(now: Moment, using services: inout LoopServices) {
+        guard wal.hasOpenRecords,
+            let batch = diskQueue.enqueue({ wal.flush(now: now, into: &$0) })
         else { return }
         noteRoomLeft(now: now, using: &services)
         for index in shards.indices {
             if shards[index].isSnapshotRecordOpen {
                 shards[index].isSnapshotRecordOpen = false
-                shards[index].snapshotOverlap = journal.logByteCount(of: shards[index].group)
+                shards[index].snapshotOverlap = wal.logByteCount(of: shards[index].group)
             }
             guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
             diskQueue.add(
-                DiskQueue.Waiter(
+                DiskQueue.BlockedClient(
                     batch: batch, shard: index, sequence: shards[index].raft.persistSequence))
         }
     }
@@ -37,15 +37,15 @@ extension Replicas {
             return failDisk(code: code, operation: operation, using: &services)
         case .full(let code, let operation):
             diskQueue.completeOldest()
-            journal.headRefused(now: now)
+            wal.headRefused(now: now)
             return diskIsFull(code: code, operation: operation, now: now, using: &services)
         case .done: break
         }
         if case .remove(.snapshot) = diskQueue.completeOldest() {
             snapshots.reserve.restore(now: now.boot)
         }
-        diskQueue.enqueue { journal.completed(into: &$0) }
-        while let first = diskQueue.popWaiter(durableBatch: journal.durableBatch) {
+        diskQueue.enqueue { wal.completed(into: &$0) }
+        while let first = diskQueue.popBlockedClient(durableBatch: wal.durableBatch) {
             shards[first.shard].raft.persisted(
                 through: first.sequence, now: now, into: &raftEffects)
             handleRaftEffects(of: first.shard, now: now, using: &services)
@@ -60,10 +60,10 @@ extension Replicas {
     ) {
         if runState.hasFailed { return }
         switch outcome {
-        case .done: journal.segmentMade()
+        case .done: wal.segmentMade()
         case .full(let code, let operation):
             let isDiskFull = !DiskError(code: code, operation: operation).isOutOfDescriptors
-            journal.segmentRefused(now: now, isDiskFull: isDiskFull)
+            wal.segmentRefused(now: now, isDiskFull: isDiskFull)
             diskIsFull(code: code, operation: operation, now: now, using: &services)
         case .failed(let code, let operation):
             failDisk(code: code, operation: operation, using: &services)
@@ -103,14 +103,14 @@ extension Replicas {
             through: shards[index].appliedIndex, byteCount: shards[index].heldByteCount - byteCount)
     }
 
-    /// Tells the Raft groups what the journal has released, and the journal what their followers still need.
+    /// Tells the Raft groups what the WAL has released, and the WAL what their followers still need.
     mutating func retainLogs(now: Moment, absentNodes: [NodeID]) {
         guard !runState.isStopping, timers.takeRetention(now: now.boot) else { return }
         var plan = RetentionPlan(now: now.boot)
         // A dormant shard's followers have its whole log.
         for index in roster.due where !shards[index].isRetired {
             let first =
-                journal.firstStoredIndex(of: shards[index].group) ?? shards[index].raft.firstIndex
+                wal.firstStoredIndex(of: shards[index].group) ?? shards[index].raft.firstIndex
             shards[index].raft.storedEntriesLost(through: first.previous)
             if shards[index].isLeader {
                 plan.add(
@@ -122,18 +122,18 @@ extension Replicas {
                 plan.addStandby(shards[index].group, snapshot: shards[index].storedSnapshot)
             }
         }
-        diskQueue.enqueue { journal.retain(plan.retention(in: journal), into: &$0) }
+        diskQueue.enqueue { wal.retain(plan.retention(in: wal), into: &$0) }
     }
 
     mutating func beginLogReads(using services: inout LoopServices) {
-        while !runState.isStopping, let range = logReader.nextRead(in: journal) {
+        while !runState.isStopping, let range = logReader.nextRead(in: wal) {
             request(.readLog(range), .logPage, using: &services)
         }
     }
 
     mutating func logPageRead(_ bytes: [UInt8]?, now: Moment, using services: inout LoopServices) {
         defer { beginLogReads(using: &services) }
-        let (need, outcome) = logReader.finishRead(bytes, in: journal)
+        let (need, outcome) = logReader.finishRead(bytes, in: wal)
         guard let index = shardIndexes[need.group] else { return }
         switch outcome {
         case .entries(let entries):
@@ -142,12 +142,12 @@ extension Replicas {
                 stored: entries, to: need.follower, now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
         case .outdated: services.statistics.outdatedLogReads += 1
-        case .damaged(let page):
-            services.statistics.damagedLogReads += 1
+        case .corrupt(let page):
+            services.statistics.corruptLogReads += 1
             shards[index].raft.storedEntriesLost(through: page.last)
             services.outbox.log(
                 .error,
-                "corruption or read error in \(JournalFile.segment(page.range.segment)) after offset "
+                "corruption or read error in \(WALFile.segment(page.range.segment)) after offset "
                     + "\(page.range.bytes.lowerBound); a follower of group \(need.group) gets a snapshot instead"
             )
         }

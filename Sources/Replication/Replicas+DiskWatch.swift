@@ -9,22 +9,22 @@ import ShardState
 /// takes no entries that it can't store, and goes on serving reads.
 extension Replicas {
     /// What keeps this loop's replicas from taking in entries.
-    package var hindrance: Hindrance {
+    package var impairment: ReplicaImpairment {
         if diskWatch.isStalled { return .stalled }
-        return journal.lacksRoom ? .noRoom : .none
+        return wal.lacksRoom ? .noRoom : .none
     }
 
     // MARK: Watching
 
-    /// The disk had no room for something that the journal needs, or the process no file descriptor.
+    /// The disk had no room for something that the WAL needs, or the process no file descriptor.
     mutating func diskIsFull(
         code: Int32, operation: String, now: Moment, using services: inout LoopServices
     ) {
         let refusal = DiskError(code: code, operation: operation)
         diskWatch.note(refusal)
-        updateHindrance(now: now, using: &services)
-        if journal.needsReserve, !refusal.isOutOfDescriptors {
-            giveReserve(byteCount: journal.makeshiftByteCount, using: &services)
+        updateImpairment(now: now, using: &services)
+        if wal.needsReserve, !refusal.isOutOfDescriptors {
+            giveReserve(byteCount: wal.makeshiftByteCount, using: &services)
         }
     }
 
@@ -33,10 +33,10 @@ extension Replicas {
         code: Int32, now: Moment, using services: inout LoopServices
     ) {
         guard code != 0, let request = diskQueue.oldest else {
-            return journal.isWriteRefused = false
+            return wal.isWriteRefused = false
         }
-        if !journal.isWriteRefused {
-            journal.isWriteRefused = true
+        if !wal.isWriteRefused {
+            wal.isWriteRefused = true
             diskIsFull(code: code, operation: request.summary, now: now, using: &services)
         }
         giveReserve(byteCount: request.byteCount, using: &services)
@@ -44,38 +44,39 @@ extension Replicas {
 
     /// A batch has been written: there may be little room left.
     mutating func noteRoomLeft(now: Moment, using services: inout LoopServices) {
-        if diskWatch.isNearlyFull { updateHindrance(now: now, using: &services) }
+        if diskWatch.isNearlyFull { updateImpairment(now: now, using: &services) }
     }
 
     /// Lets time pass.
     mutating func watchDisk(now: Moment, using services: inout LoopServices) {
         diskWatch.checkStall(
-            of: diskQueue.oldest, isWriteRefused: journal.isWriteRefused, now: now.boot,
+            of: diskQueue.oldest, isWriteRefused: wal.isWriteRefused, now: now.boot,
             using: &services)
-        updateHindrance(now: now, using: &services)
+        updateImpairment(now: now, using: &services)
     }
 
     /// Tells the Raft groups what is wrong with the disk, and hands their leaderships over to nodes whose
     /// disks work.
-    private mutating func updateHindrance(now: Moment, using services: inout LoopServices) {
+    private mutating func updateImpairment(now: Moment, using services: inout LoopServices) {
         diskWatch.checkSpace(
-            isFull: journal.isFull, lacksRoom: journal.lacksRoom, now: now.boot, using: &services)
-        let hindrance = hindrance
+            isFull: wal.isFull, lacksRoom: wal.lacksRoom, now: now.boot, using: &services)
+        let impairment = impairment
         for index in roster.due where !shards[index].isRetired {
-            let hindrance =
-                hindrance == .none && shards[index].isHalted ? Hindrance.halted : hindrance
-            guard shards[index].raft.hindrance != hindrance else { continue }
-            shards[index].raft.hindrance = hindrance
+            let impairment =
+                impairment == .none && shards[index].isHalted
+                ? ReplicaImpairment.halted : impairment
+            guard shards[index].raft.impairment != impairment else { continue }
+            shards[index].raft.impairment = impairment
             shards[index].hasNews = true
             shards[index].viewTurn = 0
             diskWatch.requestHandover(now: now.boot)
         }
-        guard diskWatch.isHandoverDue(now: now.boot), journal.isOpen,
-            roster.due.contains(where: { shards[$0].raft.hindrance != .none })
+        guard diskWatch.isHandoverDue(now: now.boot), wal.isOpen,
+            roster.due.contains(where: { shards[$0].raft.impairment != .none })
         else { return }
         diskWatch.noteHandover(now: now.boot)
         for index in shards.indices
-        where shards[index].raft.hindrance != .none && !shards[index].raft.isTransferring {
+        where shards[index].raft.impairment != .none && !shards[index].raft.isTransferring {
             guard let successor = shards[index].raft.successor(now: now) else { continue }
             services.statistics.handovers += 1
             _ = shards[index].raft.transferLeadership(
@@ -88,7 +89,7 @@ extension Replicas {
 
     /// Why a node that has just started doesn't serve a request.
     package var startError: CommandError {
-        guard !journal.isOpen, let refusal = diskWatch.refusal else { return .loading }
+        guard !wal.isOpen, let refusal = diskWatch.refusal else { return .loading }
         return CommandError(
             "LOADING the node has just started, and can't begin its log: \(refusal.reason)")
     }
@@ -99,10 +100,10 @@ extension Replicas {
         for message: RaftMessage, _ index: ShardIndex, using services: borrowing LoopServices
     ) -> Bool {
         guard case .append(let append) = message.body,
-            !journal.hasRoomForEntries || isFilledUp(index, using: services)
+            !wal.hasRoomForEntries || isFilledUp(index, using: services)
         else { return false }
         // Until the log reaches a script's grant, its shard can't take the snapshot that frees disk space.
-        return shards[index].loan?.waiting == nil
+        return shards[index].offload?.waiting == nil
             && append.entries.contains { $0.kind == .command }
     }
 
@@ -116,7 +117,7 @@ extension Replicas {
     /// Refuses the requests that were accepted before the disk was full and can't become an entry: they were
     /// not done.
     mutating func refuseStuckBatches(using services: inout LoopServices) {
-        guard journal.awaitsRoom || journal.isWriteRefused else { return }
+        guard wal.awaitsRoom || wal.isWriteRefused else { return }
         for index in shards.indices { refuseLongRequest(of: index, using: &services) }
         // Not while older batches are open: their operations would count as decided too.
         for index in shards.indices

@@ -18,7 +18,7 @@ extension Replicas {
             if shards[index].raft.suspect(node, now: now) { count += 1 }
         }
         guard count > 0 else { return }
-        let name = services.cluster.directory.nodes[node]?.addresses.name ?? ""
+        let name = services.cluster.metadata.nodes[node]?.addresses.name ?? ""
         services.outbox.log(
             .info,
             "node \(node.label(named: name)) refuses connections: early election for \(count) of its shards"

@@ -81,7 +81,7 @@ extension Replicas {
             while let oldest = shards[index].oldestProposed,
                 now.boot.milliseconds(since: oldest.proposedAt)
                     >= services.settings.unknownMilliseconds,
-                !wasRecentlyLent(index, now: now, services),
+                !wasRecentlyOffloaded(index, now: now, services),
                 !services.stalls.isRecovering(now: now.boot)
             {
                 let batch = shards[index].popProposed()
@@ -127,7 +127,7 @@ extension Replicas {
     private func movedToChild(_ slot: SlotID, of parent: GroupID, by cluster: borrowing ClusterView)
         -> String?
     {
-        guard let child = cluster.directory.shard(of: slot), child != parent,
+        guard let child = cluster.metadata.shard(of: slot), child != parent,
             let leader = cluster.leaders[child]?.leader
         else { return nil }
         return cluster.movedError(slot, to: leader)

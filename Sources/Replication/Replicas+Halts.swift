@@ -50,7 +50,7 @@ extension Replicas {
     }
 
     /// Whether a halted replica has received as much as it can hold: what it doesn't apply stays in memory
-    /// and in the journal.
+    /// and in the WAL.
     func isFilledUp(_ index: ShardIndex, using services: borrowing LoopServices) -> Bool {
         shards[index].isHalted && shards[index].heldByteCount > services.settings.proposalByteCount
     }

@@ -13,12 +13,14 @@ extension Replicas {
     ) {
         let local = shards[shard].local
         for number in local.waitingReads.numbers {
-            guard let waiter = local.waitingReads[number], case let slot = waiter.slot else {
+            guard let blockedClient = local.waitingReads[number], case let slot = blockedClient.slot
+            else {
                 continue
             }
             if kept.serves(slot),
                 services.executor.hasCustody(
-                    ofKept: waiter.request, on: shards[shard].ownedMachine, in: waiter.database)
+                    ofKept: blockedClient.request, on: shards[shard].ownedMachine,
+                    in: blockedClient.database)
             {
                 continue
             }
@@ -41,9 +43,9 @@ extension Replicas {
     /// What has become of a request that waited with an earlier leader. This node must lead the shard.
     package func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
         let machine = shards[shard].ownedMachine
-        if machine.waiters.wasDropped(number) { return .dropped }
+        if machine.blockedClients.wasDropped(number) { return .dropped }
         let isUpToDate = shards[shard].view.readableUntil > .zero
-        return isUpToDate && !machine.waiters.has(number) ? .mayBeServed : .notKnownYet
+        return isUpToDate && !machine.blockedClients.has(number) ? .mayBeServed : .notKnownYet
     }
 
     /// Ends the waits of reads on a shard that isn't led here any more.
@@ -56,14 +58,14 @@ extension Replicas {
     }
 
     /// The shard's state is replaced or dropped: whether requests that waited were served can't be learnt here.
-    mutating func forgetWaiters(
+    mutating func forgetBlockedClients(
         of shard: ShardIndex, in machine: StateMachine, using services: inout LoopServices
     ) {
-        guard machine.hasWaiters else { return }
-        for number in machine.waiters.numbers {
+        guard machine.hasBlockedClients else { return }
+        for number in machine.blockedClients.numbers {
             let place = WaitingPlace(shard: shard, number: number, isRead: false)
             giveUpWait(at: place, in: machine, using: &services)
         }
-        machine.waiters.removeAll()
+        machine.blockedClients.removeAll()
     }
 }

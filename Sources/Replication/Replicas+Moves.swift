@@ -3,13 +3,13 @@ import Primitives
 import Sessions
 import ShardState
 
-/// Moves a shard's replicas to the nodes that the directory wants. The leader does it step by step: a new
+/// Moves a shard's replicas to the nodes that the metadata wants. The leader does it step by step: a new
 /// replica is a learner first; then one joint change makes it a voter and removes the leaving one. The next
 /// leader sees in its log how far that is, and goes on.
 extension Replicas {
     mutating func continueMoves(now: Moment, using services: inout LoopServices) {
         guard let elapsed = timers.takeMoves(now: now.boot) else { return }
-        if splits.awaitsChildren { followDirectory(now: now, using: &services) }
+        if splits.awaitsChildren { followMetadata(now: now, using: &services) }
         for index in roster.due where shards[index].isLeader {
             splits.sampleLoad(of: index, shards[index].machine, milliseconds: elapsed)
             guard let next = nextConfiguration(of: index, now: now, using: &services) else {
@@ -36,7 +36,7 @@ extension Replicas {
         }
         let heirs = raft.progress.filter { follower in
             !follower.isLearner && next.hasVote(follower.member.replica)
-                && follower.hindrance == .none && isClose(follower, to: raft, now: now)
+                && follower.impairment == .none && isClose(follower, to: raft, now: now)
         }
         let current = heirs.filter { !$0.hasApplyBacklog }
         guard let heir = (current.isEmpty ? heirs : current).max(by: { $0.match < $1.match }) else {
@@ -54,11 +54,11 @@ extension Replicas {
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) -> Configuration? {
         let raft = shards[index].raft
-        guard let target = services.cluster.directory.shards[shards[index].group]?.target,
+        guard let target = services.cluster.metadata.shards[shards[index].group]?.target,
             !raft.isChangingConfiguration, raft.hasCommittedOwnTerm, !raft.isTransferring
         else { return nil }
-        // A replica that this node's directory has not made yet: its plan is an older one.
-        let nextReplica = services.cluster.directory.nextReplica
+        // A replica that this node's metadata has not made yet: its plan is an older one.
+        let nextReplica = services.cluster.metadata.nextReplica
         guard raft.configuration.members.allSatisfy({ $0.replica.rawValue < nextReplica }) else {
             return nil
         }

@@ -103,7 +103,7 @@ extension Replicas {
         ahead.removeAll()
         while !ahead.isFull, var item = ForwardFrame.OrdinaryRequest(at: offset, of: frame),
             let shard = readyShard(of: item.location.slot),
-            shards[shard].group == item.channel.group
+            shards[shard].group == item.flow.group
         {
             // Unwrapping an optional for each key would retain it each time.
             let machine = shards[shard].ownedMachine

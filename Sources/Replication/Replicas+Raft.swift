@@ -11,9 +11,9 @@ import Topology
 extension Replicas {
     // MARK: Hosting
 
-    /// Hosts a replica that the journal holds.
+    /// Hosts a replica that the WAL holds.
     package mutating func host(
-        _ recovered: RecoveredGroup, disk: some JournalDisk, now: Moment,
+        _ recovered: RecoveredGroup, disk: some WALDisk, now: Moment,
         using services: inout LoopServices
     ) throws(LoopStartFailure) {
         if let quarantine = recovered.quarantine {
@@ -21,7 +21,7 @@ extension Replicas {
                 retired: recovered.group, recovered.replica, quarantine, using: &services)
         }
         let machine = StateMachine(
-            kind: recovered.group == .directory ? .directory : .shard,
+            kind: recovered.group == .metadata ? .metadata : .shard,
             fault: services.settings.fault)
         var stored: StoredSnapshot?
         let parent = recovered.snapshot.flatMap { self.parent(of: recovered.group, bornAt: $0) }
@@ -29,30 +29,30 @@ extension Replicas {
             // Its file may be missing, and the parent makes the same state again.
             shards[parent].raft.recall(committedThrough: snapshot.index)
         } else if let snapshot = recovered.snapshot {
-            let file = JournalFile.snapshot(recovered.group, snapshot.index)
-            var directoryBytes: [UInt8] = []
+            let file = WALFile.snapshot(recovered.group, snapshot.index)
+            var metadataBytes: [UInt8] = []
             do {
                 stored = try SnapshotFile.verify(
                     snapshot, of: recovered.group, on: disk,
                     chunkByteCount: services.settings.snapshotChunkByteCount)
-                if machine.kind == .directory { directoryBytes = try disk.read(file) }
+                if machine.kind == .metadata { metadataBytes = try disk.read(file) }
             } catch let refusal as LoopStartFailure {
                 throw refusal
             } catch {
-                let damage = error as? DecodingFailure
+                let corruption = error as? DecodingFailure
                 let quarantine = Quarantine(
-                    file: file, offset: damage?.offset ?? 0,
-                    what: damage.map { "no readable \($0.what)" } ?? "\(error)")
-                journal.append(.quarantined(recovered.group, quarantine))
+                    file: file, offset: corruption?.offset ?? 0,
+                    what: corruption.map { "no readable \($0.what)" } ?? "\(error)")
+                wal.append(.quarantined(recovered.group, quarantine))
                 return recover(
                     retired: recovered.group, recovered.replica, quarantine, using: &services)
             }
-            if machine.kind == .directory {
+            if machine.kind == .metadata {
                 let reader = SnapshotFileReader(
-                    kind: .directory, index: snapshot.index, hashSecret: 0)
+                    kind: .metadata, index: snapshot.index, hashSecret: 0)
                 // A file that is undamaged, and still can't be read, is kept as it is: the node doesn't start.
                 do throws(DecodingFailure) {
-                    try reader.read(directoryBytes[...])
+                    try reader.read(metadataBytes[...])
                 } catch {
                     throw .unreadableSnapshot(recovered.group, "\(file.name): \(error)")
                 }
@@ -91,20 +91,20 @@ extension Replicas {
         shards[last].slotsSince = applied
         shards[last].findSplit(after: applied)
         if let parent { splits.link(last, toParent: parent) }
-        if recovered.group == .directory {
-            reportFormerPeers(machine.directory, recovered.entries, using: &services)
+        if recovered.group == .metadata {
+            reportFormerPeers(machine.metadata, recovered.entries, using: &services)
         }
     }
 
-    /// Tells the home core the addresses of all nodes in the directory, and of those that recovered entries
+    /// Tells the control plane the addresses of all nodes in the metadata, and of those that recovered entries
     /// may add to it; and the loops, where these entries change users.
     private mutating func reportFormerPeers(
-        _ state: DirectoryState, _ entries: [LogEntry], using services: inout LoopServices
+        _ state: ClusterMetadata, _ entries: [LogEntry], using services: inout LoopServices
     ) {
         var addresses = SortedMap<NodeID, Address>()
         let users = state.users
         var state = state
-        func note(_ state: DirectoryState) {
+        func note(_ state: ClusterMetadata) {
             for (node, record) in state.nodes { addresses[node] = record.addresses.peer }
         }
         note(state)
@@ -112,10 +112,10 @@ extension Replicas {
             _ = state.apply(entry.payload.array)
             note(state)
         }
-        services.outbox.post(.formerPeers(addresses.values), to: .home)
-        services.outbox.post(.formerDirectory(state), to: .home)
+        services.outbox.post(.formerPeers(addresses.values), to: .controlPlane)
+        services.outbox.post(.formerMetadata(state), to: .controlPlane)
         for loop in 0..<services.settings.loopCount where state.users != users {
-            services.outbox.post(.formerDirectory(state), to: .loop(loop))
+            services.outbox.post(.formerMetadata(state), to: .loop(loop))
         }
     }
 
@@ -134,7 +134,7 @@ extension Replicas {
         using services: inout LoopServices
     ) {
         precondition(shardIndexes[group] == nil, "group \(group) is hosted twice")
-        journal.append(.groupCreated(group, replica, configuration))
+        wal.append(.groupCreated(group, replica, configuration))
         let raft = RaftGroup(
             group: group, replica: replica,
             recovered: RaftGroup.Recovered(
@@ -146,50 +146,50 @@ extension Replicas {
             Shard(
                 group: group, replica: replica, raft: raft,
                 machine: StateMachine(
-                    kind: group == .directory ? .directory : .shard, fault: services.settings.fault),
+                    kind: group == .metadata ? .metadata : .shard, fault: services.settings.fault),
                 appliedConfiguration: configuration), now: now)
     }
 
-    package mutating func hostDirectory(
+    package mutating func hostMetadata(
         replica: ReplicaID, configuration: Configuration, now: Moment,
         using services: inout LoopServices
     ) {
-        guard shardIndexes[.directory] == nil, !retired.contains(.directory) else { return }
+        guard shardIndexes[.metadata] == nil, !retired.contains(.metadata) else { return }
         hostWanted(
-            .directory, replica: replica, configuration: configuration, now: now, using: &services)
+            .metadata, replica: replica, configuration: configuration, now: now, using: &services)
     }
 
-    // MARK: Following the directory
+    // MARK: Following the metadata
 
-    /// Sends the present state of the directory to the home core and to all loops; no older one, while a
+    /// Sends the present state of the metadata to the control plane and to all loops; no older one, while a
     /// replica that was copied again goes through its log.
-    func publishDirectory(_ state: DirectoryState, using services: inout LoopServices) {
-        guard state.replaces(services.cluster.directory, on: services.settings.nodeID) else {
+    func publishMetadata(_ state: ClusterMetadata, using services: inout LoopServices) {
+        guard state.replaces(services.cluster.metadata, on: services.settings.nodeID) else {
             return
         }
-        services.outbox.post(.directory(state), to: .home)
+        services.outbox.post(.metadata(state), to: .controlPlane)
         for loop in 0..<services.settings.loopCount {
-            services.outbox.post(.directory(state), to: .loop(loop))
+            services.outbox.post(.metadata(state), to: .loop(loop))
         }
     }
 
-    /// The same for the state that the journal held when the node started.
+    /// The same for the state that the WAL held when the node started.
     ///
-    /// - Returns: `false` when this loop doesn't host the directory.
-    package func publishRecoveredDirectory(using services: inout LoopServices) -> Bool {
-        guard let index = shardIndexes[.directory] else { return false }
-        publishDirectory(shards[index].ownedMachine.directory, using: &services)
+    /// - Returns: `false` when this loop doesn't host the metadata.
+    package func publishRecoveredMetadata(using services: inout LoopServices) -> Bool {
+        guard let index = shardIndexes[.metadata] else { return false }
+        publishMetadata(shards[index].ownedMachine.metadata, using: &services)
         return true
     }
 
-    /// Hosts the replicas that the directory wants here.
-    package mutating func followDirectory(now: Moment, using services: inout LoopServices) {
-        let (state, node) = (services.cluster.directory, services.settings.nodeID)
+    /// Hosts the replicas that the metadata wants here.
+    package mutating func followMetadata(now: Moment, using services: inout LoopServices) {
+        let (state, node) = (services.cluster.metadata, services.settings.nodeID)
         splits.forgetAwaitedChildren()
         roster.sweepSoon()
         for (group, record) in state.shards {
             guard let replica = record.replica(on: node) else { continue }
-            let isFirst = group.isChild && record.founders.contains { $0.replica == replica }
+            let isFirst = group.isChild && record.initialMembers.contains { $0.replica == replica }
             host(
                 group, replica, record.initialConfiguration,
                 comingFrom: isFirst
@@ -240,12 +240,12 @@ extension Replicas {
         }
     }
 
-    // MARK: Requests of the home core
+    // MARK: Requests of the control plane
 
     package mutating func propose(
-        _ command: DirectoryCommand, now: Moment, using services: inout LoopServices
+        _ command: MetadataCommand, now: Moment, using services: inout LoopServices
     ) {
-        guard let index = shardIndexes[.directory] else { return }
+        guard let index = shardIndexes[.metadata] else { return }
         _ = shards[index].raft.propose(SharedBytes(command.encode()), now: now, into: &raftEffects)
         handleRaftEffects(of: index, now: now, using: &services)
     }
@@ -256,7 +256,7 @@ extension Replicas {
         guard let index = shardIndexes[group], shards[index].isLeader,
             let member = shards[index].raft.configuration.voters.first(where: { $0.node == node }),
             !shards[index].raft.progress.contains(where: {
-                $0.member == member && $0.hindrance == .halted
+                $0.member == member && $0.impairment == .halted
             })
         else { return }
         _ = shards[index].raft.transferLeadership(
@@ -277,10 +277,10 @@ extension Replicas {
         }
     }
 
-    package mutating func changeDirectoryMembers(
+    package mutating func changeMetadataMembers(
         voters: [Member], learners: [Member], now: Moment, using services: inout LoopServices
     ) {
-        guard let index = shardIndexes[.directory] else { return }
+        guard let index = shardIndexes[.metadata] else { return }
         _ = shards[index].raft.proposeConfiguration(
             voters: voters, learners: learners, now: now, into: &raftEffects)
         handleRaftEffects(of: index, now: now, using: &services)
@@ -365,19 +365,20 @@ extension Replicas {
         return true
     }
 
-    /// Raises the apply level of shards to the cluster's, which every node knows. An entry does it, so all replicas begin with
+    /// Raises the feature version of shards to the cluster's, which every node knows. An entry does it, so all replicas begin with
     /// it at the same place of their logs.
-    mutating func raiseLevels(now: Moment, using services: inout LoopServices) {
-        let level = min(services.cluster.directory.level, services.settings.applyLevel)
+    mutating func raiseFeatureVersions(now: Moment, using services: inout LoopServices) {
+        let featureVersion = min(
+            services.cluster.metadata.featureVersion, services.settings.featureVersion)
         for index in roster.due
-        where shards[index].level < level && shards[index].isLeader {
+        where shards[index].featureVersion < featureVersion && shards[index].isLeader {
             guard shards[index].kind == .shard, shards[index].isReady,
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
                 !shards[index].isHalted, !shards[index].isExpiring
             else { continue }
             // What the entry does besides is right at any time.
             appendCommand(Span<UInt8>(), at: .none, kind: .expire, to: index, using: &services)
-            EntryPayload.raise(to: level, &shards[index].payload)
+            EntryPayload.raise(to: featureVersion, &shards[index].payload)
             shards[index].open.isExpiring = true
         }
     }
@@ -388,7 +389,7 @@ extension Replicas {
         guard rules.version > 0 else { return }
         for index in roster.due where shards[index].isLeader && shards[index].kind == .shard {
             guard let machine = shards[index].machine, machine.spreadRules.version < rules.version,
-                machine.isReady, machine.level >= ApplyLevel.spreadRules,
+                machine.isReady, machine.featureVersion >= FeatureVersion.spreadRules,
                 !shards[index].hasLongSpreadRequest,
                 shards[index].raft.hasCommittedOwnTerm, !shards[index].raft.lacksRoom(now: now),
                 !shards[index].isHalted, !shards[index].isExpiring
@@ -435,21 +436,21 @@ extension Replicas {
             for entry in entries {
                 shards[index].heldByteCount += entry.byteCount
                 record(.entry(group, entry), index)
-                if group != .directory {
+                if group != .metadata {
                     if EntryPayload.split(by: entry) != nil {
                         // A split can't be undone, so no power cut may undo it.
-                        journal.syncOpenBatch()
+                        wal.syncOpenBatch()
                         shards[index].lifecycle.splitAppended(at: entry.index)
                     } else if services.cluster.hasHadRules,
                         services.settings.durability == .periodic,
                         EntryPayload.mayHaveKeyLoan(entry)
                     {
-                        journal.syncOpenBatch()
+                        wal.syncOpenBatch()
                     }
                 } else if entry.kind == .command,
-                    (try? DirectoryCommand(decoding: entry.payload.array))?.changesReplicas == true
+                    (try? MetadataCommand(decoding: entry.payload.array))?.changesReplicas == true
                 {
-                    journal.syncOpenBatch()
+                    wal.syncOpenBatch()
                 }
             }
         case .persistTruncation(let after):
@@ -488,11 +489,11 @@ extension Replicas {
                 LogReader.Need(group: group, follower: member.replica, indexes: first...last))
             beginLogReads(using: &services)
         case .contradicted(let sender, let text):
-            services.outbox.post(.contradiction(sender.node, text), to: .home)
+            services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
         case .overruled(let sender, let text):
             // With `sync`, one of the two runs on an old copy of its data.
             guard services.settings.durability == .periodic else {
-                return services.outbox.post(.contradiction(sender.node, text), to: .home)
+                return services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
             }
             quarantine(
                 group, reason: "\(text): a majority lost it in a power cut", now: now,
@@ -509,8 +510,8 @@ extension Replicas {
         }
     }
 
-    private mutating func record(_ record: JournalRecord, _ index: ShardIndex) {
-        journal.append(record)
+    private mutating func record(_ record: WALRecord, _ index: ShardIndex) {
+        wal.append(record)
         shards[index].hasRecordsToFlush = true
     }
 
@@ -550,13 +551,13 @@ extension Replicas {
 private let spareOperationCount = 4096
 
 extension StateMachine {
-    /// A founded shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
+    /// A bootstrapped shard's log begins with the slots of its whole family. A child's replica has none but those of a snapshot.
     func makeReady(
-        as group: GroupID, in state: DirectoryState, _ limits: CompactLimits, fault: NodeFault?
+        as group: GroupID, in state: ClusterMetadata, _ limits: CompactLimits, fault: NodeFault?
     ) {
         guard let record = state.shards[group.family] else { return }
         let first =
-            fault == .childFromDirectory ? state.slots(of: group) : state.foundingSlots(of: group)
+            fault == .childFromDirectory ? state.slots(of: group) : state.bootstrapSlots(of: group)
         let slots = ServedSlots(
             ranges: first.map {
                 ServedSlots.Range(

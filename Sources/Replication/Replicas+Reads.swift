@@ -137,7 +137,7 @@ extension Replicas {
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, using services: inout LoopServices
     ) -> Disposition {
-        if shards[shard].view.lacksRoom, !journal.hasRoomForEntries {
+        if shards[shard].view.lacksRoom, !wal.hasRoomForEntries {
             return refuseForRoom(requester, using: &services)
         }
         guard
@@ -275,7 +275,7 @@ extension Replicas {
             services.connections.cancelReply(reply)
             return false
         }
-        if let number = context.waiter { endWaitOfRead(number, on: shard, using: &services) }
+        if let number = context.blockedClient { endWaitOfRead(number, on: shard, using: &services) }
         services.countLookups(context)
         if let isFollowed {
             services.countCall(
@@ -295,7 +295,7 @@ extension Replicas {
     ) -> Bool {
         guard shards[shard].slots.serves(location.slot) else {
             // One that waits is sent elsewhere at the end of the split.
-            guard context.waiter == nil else { return false }
+            guard context.blockedClient == nil else { return false }
             if isBound {
                 services.fail(ticket, slotHasLeft(location.slot))
             } else {
@@ -303,12 +303,14 @@ extension Replicas {
             }
             return true
         }
-        if services.cluster.hasHadRules, !isBound || context.waiter != nil,
+        if services.cluster.hasHadRules, !isBound || context.blockedClient != nil,
             !services.executor.hasCustody(
                 ofKept: [UInt8](copying: bytes), on: shards[shard].ownedMachine,
                 in: location.database)
         {
-            if let number = context.waiter { endWaitOfRead(number, on: shard, using: &services) }
+            if let number = context.blockedClient {
+                endWaitOfRead(number, on: shard, using: &services)
+            }
             failRequest(ticket, slot: location.slot, of: shard, now: now, using: &services)
             return true
         }
@@ -316,7 +318,8 @@ extension Replicas {
         guard let row = services.executor.parseKept(bytes, into: &frame),
             case .read = services.executor.table.rows[row].kind(onOneShard: true)
         else { preconditionFailure("a read that was kept can't be read") }
-        if let number = context.waiter, let session = services.connections.session(ticket.session),
+        if let number = context.blockedClient,
+            let session = services.connections.session(ticket.session),
             services.connections[session].isForwarded,
             let found = services.executor.shardedStream(
                 in: Request(bytes: bytes, frame: frame), row: row, of: shards[shard].ownedMachine,
@@ -335,7 +338,7 @@ extension Replicas {
             isFollowed: isFollowed, using: &services)
         if isBound, context.report.isSuspended {
             services.suspend(row, bytes, isRead: true, context, for: ticket)
-        } else if let wait = context.report.wait, context.waiter == nil {
+        } else if let wait = context.report.wait, context.blockedClient == nil {
             beginWait(
                 wait, ofRead: Request(bytes: bytes, frame: frame), row: row, at: location,
                 on: shard, for: ticket, now: now, using: &services)

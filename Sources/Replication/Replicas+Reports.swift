@@ -6,21 +6,21 @@ import Sessions
 import ShardState
 import Telemetry
 
-/// What the replicas report: to the home core, and for `INFO` and the metrics.
+/// What the replicas report: to the control plane, and for `INFO` and the metrics.
 extension Replicas {
-    /// Reports the groups that changed, and once a second all of them, to the home core; more often after the start, when
-    /// the home waits for them to catch up.
+    /// Reports the groups that changed, and once a second all of them, to the control plane; more often after the start, when
+    /// the control plane waits for them to catch up.
     package mutating func reportStatus(now: Moment, using services: inout LoopServices) {
         let isFull = timers.takeStatus(now: now.boot)
         var reports: [GroupStatus] = []
         if let replicas = retired.takeReport(isFull: isFull, by: services.cluster) {
-            services.outbox.post(.quarantines(replicas), to: .home)
+            services.outbox.post(.quarantines(replicas), to: .controlPlane)
         }
         if isFull {
             services.outbox.post(
                 .condition(
                     diskMilliseconds: diskWatch.usualMilliseconds(now: now.boot),
-                    memory: memoryUse(now: now.boot, services.statistics)), to: .home)
+                    memory: memoryUse(now: now.boot, services.statistics)), to: .controlPlane)
         }
         for index in roster.due(orAll: isFull)
         where (isFull || shards[index].hasNews) && !shards[index].isRetired {
@@ -32,20 +32,20 @@ extension Replicas {
             reports.append(status)
         }
         guard !reports.isEmpty else { return }
-        services.outbox.post(.groupStatus(reports), to: .home)
+        services.outbox.post(.groupStatus(reports), to: .controlPlane)
         for loop in 0..<services.settings.loopCount where loop != services.settings.loopIndex {
             services.outbox.post(.groupStatus(reports), to: .loop(loop))
         }
     }
 
-    /// Where the log takes long to begin: tells the home core how far the replicas are, and what is wrong with the disk.
+    /// Where the log takes long to begin: tells the control plane how far the replicas are, and what is wrong with the disk.
     /// Otherwise the node would count as ready, by what other nodes say of its shards.
     package mutating func reportClosedLog(now: Moment, using services: inout LoopServices) {
         guard timers.takeClosedLogStatus(now: now.boot) else { return }
         let reports = shards.indices.filter { !shards[$0].isRetired }.map {
             status(of: $0, now: now)
         }
-        if !reports.isEmpty { services.outbox.post(.groupStatus(reports), to: .home) }
+        if !reports.isEmpty { services.outbox.post(.groupStatus(reports), to: .controlPlane) }
     }
 
     private func status(of index: ShardIndex, now: Moment) -> GroupStatus {
@@ -56,16 +56,16 @@ extension Replicas {
             leader: shards[index].raft.leader, isLeader: shards[index].isLeader,
             commitIndex: shards[index].raft.commitIndex, appliedIndex: shards[index].appliedIndex,
             lastIndex: shards[index].raft.lastIndex, keyCount: state.keyCount,
-            level: state.level,
+            featureVersion: state.featureVersion,
             configuration: shards[index].raft.configuration,
             isSettled: !shards[index].raft.isChangingConfiguration,
-            hindrance: shards[index].raft.hindrance,
+            impairment: shards[index].raft.impairment,
             followers: shards[index].isLeader
                 ? shards[index].raft.progress.map {
                     FollowerStatus(
                         member: $0.member, matchIndex: $0.match,
                         lastHeardMilliseconds: now.boot.milliseconds(since: $0.lastHeard),
-                        hindrance: $0.hindrance, hasApplyBacklog: $0.hasApplyBacklog,
+                        impairment: $0.impairment, hasApplyBacklog: $0.hasApplyBacklog,
                         hasCurrentTerm: $0.hasCurrentTerm)
                 } : [])
         status.byteCount = state.memoryByteCount
@@ -75,7 +75,7 @@ extension Replicas {
         }
         status.lastTerm = shards[index].raft.lastTerm
         status.requestCount = state.requestCount
-        status.isBusy = shards[index].loan != nil && !shards[index].raft.hasApplyBacklog
+        status.isBusy = shards[index].offload != nil && !shards[index].raft.hasApplyBacklog
         status.copiedPercent = copiedPercent(of: status)
         status.snapshotProgress = snapshotProgress(of: index)
         return status
@@ -139,8 +139,8 @@ extension Replicas {
         report.queues.diskRequestCount = diskQueue.inFlightCount
         report.commitLatency = commitLatency
         report.diskLatency = diskQueue.syncLatency
-        report.segmentCount = journal.fileCount
-        report.hindrance = hindrance
+        report.segmentCount = wal.fileCount
+        report.impairment = impairment
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0
         report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
         report.takingSnapshotCount = snapshots.writers.groups.count

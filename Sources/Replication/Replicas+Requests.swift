@@ -61,7 +61,7 @@ extension Replicas {
                 || lacksReplicas(shard, now: now)
                 || standing.isLeader
                     && shards[shard].local.audience.awaitsListeners(in: standing.term),
-            level: shards[shard].level,
+            featureVersion: shards[shard].featureVersion,
             readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
         guard !isAudit else {
             return views.compare(
@@ -80,7 +80,7 @@ extension Replicas {
             now: shards[shard].appliedStamp)
     }
 
-    /// The short way of ``write(_:_:at:on:for:now:using:)``, for a small write that only the log can answer, and that nothing
+    /// The fast path of ``write(_:_:at:on:for:now:using:)``, for a small write that only the log can answer, and that nothing
     /// delays. It isn't used for scripts or transactions.
     ///
     /// - Returns: Whether it is in the open batch; else nothing is done.
@@ -146,7 +146,7 @@ extension Replicas {
         }
         let group = shards[shard].group
         let view = shards[shard].view
-        if view.isPaused || shards[shard].loan != nil { return nil }
+        if view.isPaused || shards[shard].offload != nil { return nil }
         if view.holdsWrites {
             if shards[shard].holdsWrites { return .wait(.backlog(group)) }
             if isGated(request, row, on: shard, now: now, services) {
@@ -155,8 +155,9 @@ extension Replicas {
                     using: &services)
             }
         }
-        if view.level < ApplyLevel.newest,
-            awaitsLevel(request, row, at: view.level, of: requester.session, services)
+        if view.featureVersion < FeatureVersion.newest,
+            awaitsFeatureVersion(
+                request, row, at: view.featureVersion, of: requester.session, services)
         {
             return nil
         }
@@ -237,12 +238,14 @@ extension Replicas {
 
     /// Whether the write needs a feature version that the cluster has, and the shard is about to get.
     @inline(__always)
-    private func awaitsLevel(
-        _ request: borrowing Request, _ row: Int, at level: UInt16, of session: SessionIndex,
+    private func awaitsFeatureVersion(
+        _ request: borrowing Request, _ row: Int, at featureVersion: UInt16,
+        of session: SessionIndex,
         _ services: borrowing LoopServices
     ) -> Bool {
-        level < services.executor.level(of: row, request)
-            || level < ApplyLevel.failover && services.connections[session].pinnedAttempt != 0
+        featureVersion < services.executor.featureVersion(of: row, request)
+            || featureVersion < FeatureVersion.failover
+                && services.connections[session].pinnedAttempt != 0
     }
 
     /// Returns the estimate, and whether the write appends events to a capture stream.
@@ -420,7 +423,7 @@ extension Replicas {
         }
     }
 
-    /// Logs a shadow read like a write of its channel, behind its original. If it can't be logged, its original has no receipt.
+    /// Logs a shadow read like a write of its flow, behind its original. If it can't be logged, its original has no receipt.
     ///
     /// - Returns: What it must wait for.
     @inline(never)
@@ -430,7 +433,7 @@ extension Replicas {
     ) -> WaitReason? {
         let (view, group, session) = (shards[shard].view, shards[shard].group, requester.session)
         guard let sequence = requester.sequence, services.connections[session].pinnedAttempt != 0,
-            view.level >= ApplyLevel.failover,
+            view.featureVersion >= FeatureVersion.failover,
             !view.lacksRoom, !view.isHalted
         else { return nil }
         if view.isPaused { return .leader(group) }
@@ -454,17 +457,20 @@ extension Replicas {
     mutating func appendScriptTerms(
         memory: ScriptTerms.Memory, to shard: ShardIndex, using services: inout LoopServices
     ) {
-        let level = shards[shard].level
-        if level >= ApplyLevel.scriptClock { appendScriptTime(to: shard, using: &services) }
+        let featureVersion = shards[shard].featureVersion
+        if featureVersion >= FeatureVersion.scriptClock {
+            appendScriptTime(to: shard, using: &services)
+        }
         var terms = services.executor.scriptTerms
         terms.memory = memory
-        if writeGate.followerCount > 0, level >= ApplyLevel.clusterWideControls {
+        if writeGate.followerCount > 0, featureVersion >= FeatureVersion.clusterWideControls {
             terms.lacksReplicas = lacksReplicas(shard, now: services.executor.present)
         }
         terms.memoryLimit = shards[shard].local.scriptMemoryLimit
-        terms = terms.supported(at: level)
-        guard terms != shards[shard].open.scriptTerms ?? ScriptTerms().supported(at: level),
-            level >= ApplyLevel.scripts
+        terms = terms.supported(at: featureVersion)
+        guard
+            terms != shards[shard].open.scriptTerms ?? ScriptTerms().supported(at: featureVersion),
+            featureVersion >= FeatureVersion.scripts
         else { return }
         let bytes = terms.bytes
         appendCommand(bytes.span, at: .none, kind: .scriptTerms, to: shard, using: &services)
@@ -500,11 +506,11 @@ extension Replicas {
     mutating func beginPayload(of shard: ShardIndex, using services: inout LoopServices) {
         if shards[shard].raft.isAsleep { activate(shard) }
         EntryPayload.begin(
-            in: &shards[shard].payload, level: shards[shard].level,
+            in: &shards[shard].payload, featureVersion: shards[shard].featureVersion,
             seed: services.generator.next())
         if !eventClasses.isEmpty { logEventClasses(to: shard) }
         guard services.executor.streamNodeSize != .standard, shards[shard].kind == .shard,
-            shards[shard].level >= ApplyLevel.streamNodeSize
+            shards[shard].featureVersion >= FeatureVersion.streamNodeSize
         else { return }
         let size = services.executor.streamNodeSize.bytes
         EntryPayload.append(size.span, at: .none, kind: .streamNodeSize, to: &shards[shard].payload)
@@ -656,7 +662,7 @@ extension Replicas {
     /// others don't talk to that any more, so it mustn't take their silence for the loss of the leader.
     package func goesByHints(of group: GroupID, _ cluster: borrowing ClusterView) -> Bool {
         guard let index = shardIndexes[group] else { return true }
-        guard let record = cluster.directory.shards[group] else { return false }
+        guard let record = cluster.metadata.shards[group] else { return false }
         return !record.target.contains { $0.replica == shards[index].replica }
     }
 

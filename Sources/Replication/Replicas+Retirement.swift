@@ -6,7 +6,7 @@ import Sessions
 import ShardState
 
 extension Quarantine {
-    /// For a replica that the journal may have held, and has no record of.
+    /// For a replica that the WAL may have held, and has no record of.
     package static let lost = Quarantine(what: "what the journal held of it is lost")
 }
 
@@ -44,9 +44,9 @@ extension Replicas {
         let group = shards[index].group
         snapshots.remove(group, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
-        abandonLoan(of: index, using: &services)
+        abandonOffload(of: index, using: &services)
         dropPartlyApplied(of: index, using: &services)
-        diskQueue.removeWaiters(of: index)
+        diskQueue.removeBlockedClients(of: index)
         shards[index].hasRecordsToFlush = false
         shards[index].lifecycle.retire()
         roster.activate(index)
@@ -64,7 +64,7 @@ extension Replicas {
         shards[index].check = StateCheck()
         shards[index].differsAfter = nil
         loseChildren(of: index, now: now, using: &services)
-        forgetWaiters(of: index, in: shards[index].ownedMachine, using: &services)
+        forgetBlockedClients(of: index, in: shards[index].ownedMachine, using: &services)
         shards[index].local.audience.close(before: nil)
         shards[index].local.resetMessages(at: .zero)
         shards[index].ownedMachine.retire()
@@ -74,14 +74,14 @@ extension Replicas {
         retired.add(
             shards[index].replica, of: group,
             quarantine: quarantine == .movedAway ? nil : quarantine.description)
-        journal.append(.quarantined(group, quarantine))
+        wal.append(.quarantined(group, quarantine))
         if quarantine == .movedAway {
-            services.outbox.post(.replicaDropped(group, shards[index].replica), to: .home)
+            services.outbox.post(.replicaDropped(group, shards[index].replica), to: .controlPlane)
         }
     }
 
-    /// Hosts the replica that the directory wants here, unless it, or a later one, was here before. Without `mayBeLost` it is
-    /// known that a damaged journal can't have had it.
+    /// Hosts the replica that the metadata wants here, unless it, or a later one, was here before. Without `mayBeLost` it is
+    /// known that a corrupt WAL can't have had it.
     mutating func hostWanted(
         _ group: GroupID, replica: ReplicaID, configuration: Configuration, mayBeLost: Bool = true,
         now: Moment,
@@ -91,47 +91,47 @@ extension Replicas {
             guard shards[index].replica < replica else { return }
             retire(index, as: .movedAway, now: now, using: &services)
         }
-        if !retired.contains(group), mayBeLost, journal.mayHaveLostGroups {
+        if !retired.contains(group), mayBeLost, wal.mayHaveLostGroups {
             noteLost(group, configuration: configuration, using: &services)
         }
         if retired.contains(group) {
             guard retired.replace(in: group, by: replica, fault: services.settings.fault) else {
                 return
             }
-            journal.append(.groupRemoved(group))
+            wal.append(.groupRemoved(group))
         }
         host(new: group, replica: replica, configuration: configuration, now: now, using: &services)
     }
 
-    /// Takes note that the journal may have held a replica of the group.
+    /// Takes note that the WAL may have held a replica of the group.
     mutating func noteLost(
         _ group: GroupID, configuration: Configuration, using services: inout LoopServices
     ) {
-        journal.append(.groupCreated(group, .unknown, configuration))
-        journal.append(.quarantined(group, .lost))
+        wal.append(.groupCreated(group, .unknown, configuration))
+        wal.append(.quarantined(group, .lost))
         recover(retired: group, .unknown, .lost, using: &services)
     }
 
     /// Ends the distrust of new replicas that corruption has caused, once the followed metadata names all that the WAL can have lost.
     /// Otherwise a split that this node misses would leave the child a voter short.
     mutating func settleLostGroups(using services: inout LoopServices) {
-        let state = services.cluster.directory
-        guard journal.mayHaveLostGroups, !splits.awaitsChildren,
+        let state = services.cluster.metadata
+        guard wal.mayHaveLostGroups, !splits.awaitsChildren,
             retired.coversLostGroups(nextReplica: state.nextReplica)
         else { return }
-        let absent = ([.directory] + state.shards.keys + state.splits.values.map(\.child)).filter {
+        let absent = ([.metadata] + state.shards.keys + state.splits.values.map(\.child)).filter {
             services.cluster.loop(of: $0) == services.settings.loopIndex && shardIndexes[$0] == nil
                 && !retired.contains($0)
         }
-        guard !absent.contains(.directory) else { return }
+        guard !absent.contains(.metadata) else { return }
         // After a restart, older metadata may name a replica whose record of departure was lost.
         let newest = ReplicaID(state.nextReplica - 1)
         for group in absent where !retired.contains(group) {
-            journal.append(.groupCreated(group, newest, Configuration(voters: [])))
-            journal.append(.quarantined(group, .movedAway))
+            wal.append(.groupCreated(group, newest, Configuration(voters: [])))
+            wal.append(.quarantined(group, .movedAway))
             recover(retired: group, newest, .movedAway, using: &services)
         }
-        journal.append(.lostGroupsSettled)
+        wal.append(.lostGroupsSettled)
         retired.noteLostGroupsSettled()
     }
 
@@ -146,7 +146,7 @@ extension Replicas {
         _ group: GroupID, _ replica: ReplicaID, _ configuration: Configuration, from leader: NodeID,
         now: Moment, using services: inout LoopServices
     ) {
-        let next = services.cluster.directory.nextReplica
+        let next = services.cluster.metadata.nextReplica
         guard retired.learn(replica, of: group, from: leader, nextReplica: next) else { return }
         hostWanted(
             group, replica: replica, configuration: configuration, now: now, using: &services)

@@ -7,7 +7,7 @@ extension Replicas {
     /// Whether the node has started so lately that what it leads isn't known: there are no shards yet, or one of this
     /// loop's has had no known leader.
     package func isStarting(_ cluster: borrowing ClusterView) -> Bool {
-        guard cluster.directory.isFormed else { return true }
+        guard cluster.metadata.isFormed else { return true }
         for shard in shards.indices
         where shards[shard].isOfShard {
             if !cluster.hasHadLeader(shards[shard].group) { return true }
@@ -58,7 +58,7 @@ extension Replicas {
             case .later: return .blocked
             case .elsewhere: walk.cursor = services.cluster.cursor(after: slots)
             case .now:
-                // The directory may not know yet of a split.
+                // The metadata may not know yet of a split.
                 guard let shard, self.shard(of: slots.upperBound) == shard else { return .blocked }
                 let start =
                     slots.contains(cursor.slot) ? cursor : ScanCursor(slot: slots.lowerBound)
@@ -112,7 +112,7 @@ extension Replicas {
         _ shard: ShardIndex, since arrival: Instant, now: Moment, using services: inout LoopServices
     ) -> Bool {
         if arrival < view(of: shard, now: now).readableUntil { return true }
-        if shards[shard].loan != nil { return false }
+        if shards[shard].offload != nil { return false }
         _ = shards[shard].raft.requestRead(now: now, into: &raftEffects)
         handleRaftEffects(of: shard, now: now, using: &services)
         return false
@@ -155,8 +155,8 @@ extension ClusterView {
     fileprivate func replicatedRange(from slot: SlotID) -> (GroupID, ClosedRange<SlotID>)? {
         var slot = Int(slot.rawValue)
         while slot < SlotID.count {
-            guard let group = directory.shard(of: SlotID(UInt16(slot))),
-                let range = directory.slots(of: group).first(where: {
+            guard let group = metadata.shard(of: SlotID(UInt16(slot))),
+                let range = metadata.slots(of: group).first(where: {
                     Int($0.upperBound) >= slot
                 })
             else {

@@ -13,7 +13,7 @@ extension Replicas {
 
     // MARK: The leader
 
-    /// Does the next step of the splits that the directory has planned, or that a log has.
+    /// Does the next step of the splits that the metadata has planned, or that a log has.
     mutating func continueSplits(now: Moment, using services: inout LoopServices) {
         for group in snapshots.writers.groups {
             guard let index = shardIndexes[group],
@@ -24,7 +24,7 @@ extension Replicas {
             handleSnapshotEffects(using: &services)
         }
         for index in splits.endDraining() { shards[index].viewTurn = 0 }
-        for (group, plan) in services.cluster.directory.splits where !runState.isStopping {
+        for (group, plan) in services.cluster.metadata.splits where !runState.isStopping {
             guard let index = shardIndexes[group],
                 SplitCoordinator.mayPropose(plan, to: shards[index], now: now)
             else { continue }
@@ -33,7 +33,7 @@ extension Replicas {
                 shards[index].viewTurn = 0
                 continue
             }
-            let payload = EntryPayload.of(split, level: shards[index].level)
+            let payload = EntryPayload.of(split, featureVersion: shards[index].featureVersion)
             _ = shards[index].raft.propose(payload, now: now, into: &raftEffects)
             handleRaftEffects(of: index, now: now, using: &services)
         }
@@ -62,7 +62,7 @@ extension Replicas {
         let local = shards[index].local
         let machine = shards[index].ownedMachine
         let isDone = applier(for: index, now: now).divide(
-            by: split, hashSecret: services.cluster.directory.hashSecret,
+            by: split, hashSecret: services.cluster.metadata.hashSecret,
             keyCount: budget * keysForCommand, &self, &services)
         guard isDone else { return false }
         if machine.heir != nil {
@@ -90,7 +90,7 @@ extension Replicas {
     ) {
         let isNew = shardIndexes[split.child] == nil
         if isNew, let replica = split.replica(on: services.settings.nodeID) {
-            // Only beside a later replica of the parent can it have been here unknown; see ``loseChildrenToDamage(using:)``.
+            // Only beside a later replica of the parent can it have been here unknown; see ``loseChildrenToCorruption(using:)``.
             hostWanted(
                 split.child, replica: replica, configuration: Configuration(voters: []),
                 mayBeLost: shards[parent].replica > replica, now: now, using: &services)
@@ -117,10 +117,10 @@ extension Replicas {
         services.statistics.splits += 1
     }
 
-    /// Whether the replica has other slots than a founded shard began with.
+    /// Whether the replica has other slots than a bootstrapped shard began with.
     package func hasSplit(_ index: ShardIndex, by cluster: borrowing ClusterView) -> Bool {
         shards[index].slots.ranges.map(\.slots)
-            != cluster.directory.foundingSlots(of: shards[index].group)
+            != cluster.metadata.bootstrapSlots(of: shards[index].group)
     }
 
     // MARK: A child without a snapshot
@@ -157,8 +157,8 @@ extension Replicas {
         }
     }
 
-    /// The journal was found damaged, and may have lost whole groups: those too that the recovered logs have made.
-    mutating func loseChildrenToDamage(using services: inout LoopServices) {
+    /// The WAL was found corrupt, and may have lost whole groups: those too that the recovered logs have made.
+    mutating func loseChildrenToCorruption(using services: inout LoopServices) {
         for index in shards.indices {
             guard var next = shards[index].lifecycle.splitIndex else { continue }
             while let entry = shards[index].entry(at: next) {

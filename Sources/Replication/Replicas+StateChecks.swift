@@ -50,21 +50,21 @@ extension Replicas {
         shards[index].ownedMachine.beginWalk()
     }
 
-    /// Hashes the directory's state at once, since it is small. Each of its entries asks for a comparison.
-    mutating func checkDirectoryState(
+    /// Hashes the metadata's state at once, since it is small. Each of its entries asks for a comparison.
+    mutating func checkMetadataState(
         of index: ShardIndex, at entryIndex: LogIndex, using services: inout LoopServices
     ) {
         guard entryIndex > shards[index].recoveredIndex else { return }
         shards[index].check.begin(at: entryIndex, shards[index].appliedConfiguration)
         finishStateCheck(
-            of: index, shards[index].ownedMachine.directory.stateHash(), using: &services)
+            of: index, shards[index].ownedMachine.metadata.stateHash(), using: &services)
     }
 
     /// Hashes some more.
     mutating func continueStateCheck(using services: inout LoopServices) {
         guard
             let index = shards.indices.first(where: {
-                shards[$0].check.digest != nil && shards[$0].loan == nil
+                shards[$0].check.digest != nil && shards[$0].offload == nil
             }),
             var digest = shards[index].check.digest
         else { return }
@@ -149,7 +149,7 @@ extension Replicas {
                 dissenters.count - shards[index].check.namedCount
             shards[index].check.namedCount = dissenters.count
             let names = dissenters.map {
-                "replica \($0.replica) on node \(services.cluster.directory.label($0.node))"
+                "replica \($0.replica) on node \(services.cluster.metadata.label($0.node))"
             }
             services.outbox.log(
                 .error,

@@ -7,7 +7,7 @@ import ShardState
 
 /// Requests that wait until they can be served, such as `XREADGROUP … BLOCK`.
 ///
-/// One that takes something from others waits on every replica (``StateMachine/waiters``): the write that makes it
+/// One that takes something from others waits on every replica (``StateMachine/blockedClients``): the write that makes it
 /// ready serves it at once, at the same place in the log. So requests for the same key are served in the order in
 /// which they came, each entry goes to one of them, and a new leader knows who was served. A read takes nothing: it
 /// waits on the leader alone (``StateMachine/waitingReads``) and costs no entry.
@@ -48,7 +48,7 @@ extension Replicas {
         if isRead {
             shards[shard].local.waitingReads.setTicket(ticket, of: number)
         } else {
-            shards[shard].ownedMachine.waiters.setTicket(ticket, of: number)
+            shards[shard].ownedMachine.blockedClients.setTicket(ticket, of: number)
         }
         blocked.add(place, milliseconds: wait.milliseconds, now: now.boot)
         add(.waits(ticket, request: wait.request, number: isRead ? nil : number))
@@ -102,7 +102,7 @@ extension Replicas {
         guard blocked.hasWakeups else { return }
         for wakeup in blocked.takeWakeups() {
             let present = shards[wakeup.shard].stamp(now: now)
-            guard wakeup.isDue(at: present), shards[wakeup.shard].loan == nil else {
+            guard wakeup.isDue(at: present), shards[wakeup.shard].offload == nil else {
                 blocked.postpone(wakeup)
                 continue
             }
@@ -119,16 +119,16 @@ extension Replicas {
         using services: inout LoopServices
     ) {
         let local = shards[shard].local
-        guard let waiter = local.waitingReads[number],
+        guard let blockedClient = local.waitingReads[number],
             let ticket = local.waitingReads.ticket(of: number)
         else { return }
-        let location = KeyLocation(slot: waiter.slot, database: waiter.database)
+        let location = KeyLocation(slot: blockedClient.slot, database: blockedClient.database)
         var context = context
         services.executor.prepare(&context, forReadAt: location, isLast: false)
-        context.waiter = number
+        context.blockedClient = number
         context.inlineWork = .max
         _ = answer(
-            kept: waiter.request.span, at: location, on: shard, &context, for: ticket,
+            kept: blockedClient.request.span, at: location, on: shard, &context, for: ticket,
             isBound: true, now: now, using: &services)
     }
 
@@ -169,15 +169,15 @@ extension Replicas {
         guard shards[shard].isWaiting(place) else { return }
         if place.isRead {
             let local = shards[shard].local
-            let (ticket, waiter) = (
+            let (ticket, blockedClient) = (
                 local.waitingReads.ticket(of: number), local.waitingReads[number]
             )
             local.waitingReads.remove(number)
-            answerUnblocked(ticket, waiter, place, ending, using: &services)
-            guard ending == .timeOut, let waiter, let ticket else { return }
-            readNow(waiter, on: shard, for: ticket, now: now, using: &services)
+            answerUnblocked(ticket, blockedClient, place, ending, using: &services)
+            guard ending == .timeOut, let blockedClient, let ticket else { return }
+            readNow(blockedClient, on: shard, for: ticket, now: now, using: &services)
         } else if services.settings.fault == .waitEndsUnlogged, shards[shard].isLeader {
-            shards[shard].machine?.waiters.remove(number)
+            shards[shard].machine?.blockedClients.remove(number)
         } else {
             propose(ending, of: number, to: shard, using: &services)
         }
@@ -197,7 +197,8 @@ extension Replicas {
     /// Asks again for a read whose time is over, as one that doesn't wait. Another node may lead by now, and have
     /// more than this one has applied: so the read needs the same permission as any other.
     private mutating func readNow(
-        _ waiter: WaiterQueue.Waiter, on shard: ShardIndex, for ticket: ReplyTicket, now: Moment,
+        _ blockedClient: BlockedClientQueue.BlockedClient, on shard: ShardIndex,
+        for ticket: ReplyTicket, now: Moment,
         using services: inout LoopServices
     ) {
         let round: UInt64
@@ -205,26 +206,29 @@ extension Replicas {
         case .now: round = 0
         case .afterRound(let next): round = next
         case .notReady, .notLeader:
-            return failRequest(ticket, slot: waiter.slot, of: shard, now: now, using: &services)
+            return failRequest(
+                ticket, slot: blockedClient.slot, of: shard, now: now, using: &services)
         }
         if let session = services.connections.session(ticket.session) {
             services.connections[session].roundReadCount += 1
         }
         var frame = RequestFrame()
-        guard let row = services.executor.parseKept(waiter.request.span, into: &frame),
+        guard let row = services.executor.parseKept(blockedClient.request.span, into: &frame),
             let block = services.executor.table.commands[row].block
         else { preconditionFailure("a read that waits can't be read") }
         shards[shard].roundReads.append(
             RoundRead(
                 round: round, ticket: ticket,
-                location: KeyLocation(slot: waiter.slot, database: waiter.database),
-                request: block.remove(from: Request(bytes: waiter.request.span, frame: frame)),
+                location: KeyLocation(slot: blockedClient.slot, database: blockedClient.database),
+                request: block.remove(
+                    from: Request(bytes: blockedClient.request.span, frame: frame)),
                 hasTimedOut: true))
         handleRaftEffects(of: shard, now: now, using: &services)
     }
 
     mutating func answerUnblocked(
-        _ ticket: ReplyTicket?, _ waiter: WaiterQueue.Waiter?, _ place: WaitingPlace,
+        _ ticket: ReplyTicket?, _ blockedClient: BlockedClientQueue.BlockedClient?,
+        _ place: WaitingPlace,
         _ ending: WaitEnding, using services: inout LoopServices
     ) {
         guard let ticket else { return }
@@ -233,7 +237,9 @@ extension Replicas {
         guard ending == .error else { return }
         services.fail(ticket, CommandError.unblockedByClient.text)
         var frame = RequestFrame()
-        if let waiter, let row = services.executor.parseKept(waiter.request.span, into: &frame) {
+        if let blockedClient,
+            let row = services.executor.parseKept(blockedClient.request.span, into: &frame)
+        {
             services.executor.calls.count(row, failed: true)
         }
     }
@@ -268,7 +274,7 @@ extension Replicas {
             switch timeout {
             case .expired(let place): endWait(at: place, .timeOut, now: now, using: &services)
             case .unresolved(let place)
-            where wasRecentlyLent(place.shard, now: now, services)
+            where wasRecentlyOffloaded(place.shard, now: now, services)
                 || services.stalls.isRecovering(now: now.boot):
                 blocked.grantGrace(to: place, until: graceEnd)
             case .unresolved(let place):
@@ -282,14 +288,14 @@ extension Replicas {
     mutating func giveUpWait(
         at place: WaitingPlace, in machine: StateMachine, using services: inout LoopServices
     ) {
-        guard let ticket = machine.waiters.ticket(of: place.number) else { return }
-        machine.waiters.forgetClient(of: place.number)
+        guard let ticket = machine.blockedClients.ticket(of: place.number) else { return }
+        machine.blockedClients.forgetClient(of: place.number)
         noteEnd(of: place, for: ticket, using: &services)
         services.fail(ticket, CommandError.unknownFate.text)
     }
 }
 
-extension WaiterQueue {
+extension BlockedClientQueue {
     /// Adds a request that has reported `wait`, and returns its number.
     @inline(__always)
     mutating func add(
@@ -297,9 +303,9 @@ extension WaiterQueue {
         at location: KeyLocation, tag: RequestTag = .none, _ services: borrowing some Services
     ) -> UInt64 {
         let keys = services.executor.awaitedKeys(of: request, row: row, in: location.database)
-        let waiter = Waiter(
+        let blockedClient = BlockedClient(
             database: location.database, slot: location.slot, line: wait.line,
             request: wait.request ?? [UInt8](copying: request.bytes), tag: tag)
-        return add(waiter, keys: keys)
+        return add(blockedClient, keys: keys)
     }
 }

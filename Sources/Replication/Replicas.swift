@@ -8,9 +8,9 @@ import Sessions
 import ShardState
 import Telemetry
 
-/// The replicas that a loop hosts: their Raft groups, their states, and the journal that keeps them on disk.
+/// The replicas that a loop hosts: their Raft groups, their states, and the WAL that keeps them on disk.
 ///
-/// Its methods are in the files of this folder and of `Snapshots`. They take the loop's services for the
+/// Its methods are in the files of this directory and of `Snapshots`. They take the loop's services for the
 /// length of a call. What forwarding or gathers must know is handed out by ``takeEvents()``.
 package struct Replicas: ~Copyable {
     private let addressOnly = AddressOnly()
@@ -56,7 +56,7 @@ package struct Replicas: ~Copyable {
 
     // Disk.
 
-    package var journal: Journal
+    package var wal: WriteAheadLog
     package internal(set) var diskQueue = DiskQueue()
     package var diskWatch: DiskWatch
     package var memory = MemoryWatch()
@@ -94,10 +94,10 @@ package struct Replicas: ~Copyable {
     package private(set) var busyKeySearch = BusyKeySearch()
     package internal(set) var commitLatency = LatencyHistogram()
 
-    /// Restores the replicas from their journal. See
+    /// Restores the replicas from their WAL. See
     /// ``LoopCore/init(settings:recovery:disk:crashes:bootID:seed:now:)``.
     package init(
-        _ recovery: consuming Journal.Recovery, disk: some JournalDisk, crashes: [CrashMark],
+        _ recovery: consuming WriteAheadLog.Recovery, disk: some WALDisk, crashes: [CrashMark],
         bootID: UInt64, now: Moment, using services: inout LoopServices
     ) throws(LoopStartFailure) {
         self.bootID = bootID
@@ -110,32 +110,32 @@ package struct Replicas: ~Copyable {
         catchUpWindow = CatchUpWindow(
             limit: services.settings.limits.entryCacheByteCount,
             leastByteCount: 2 * services.settings.raft.maxStoredInflightByteCount)
-        journal = recovery.journal
+        wal = recovery.wal
         snapshots = SnapshotManager(services.settings)
         logLoader = LogLoader(cacheByteCount: services.settings.limits.entryCacheByteCount)
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
         for line in recovery.report.lines where services.settings.proxyListener == nil {
             services.outbox.log(.info, line)
         }
-        for line in recovery.report.damageLines { services.outbox.log(.error, line) }
-        if journal.mayHaveLostGroups, !recovery.report.damages.isEmpty {
-            loseChildrenToDamage(using: &services)
+        for line in recovery.report.corruptionLines { services.outbox.log(.error, line) }
+        if wal.mayHaveLostGroups, !recovery.report.corruptions.isEmpty {
+            loseChildrenToCorruption(using: &services)
         }
         haltBeforeCrashedEntries(crashes, using: &services)
     }
 
     // MARK: Time and turns
 
-    /// Lets time pass for the journal and the disk.
+    /// Lets time pass for the WAL and the disk.
     ///
-    /// - Returns: Whether the journal is open: before, nothing may rely on what was recovered.
+    /// - Returns: Whether the WAL is open: before, nothing may rely on what was recovered.
     package mutating func tickDisk(now: Moment, using services: inout LoopServices) -> Bool {
         background.checkAllShards()
-        if hindrance != .none { roster.sweepSoon() }
+        if impairment != .none { roster.sweepSoon() }
         roster.beginTick(now: now.boot)
-        diskQueue.enqueue { journal.tick(now: now, into: &$0) }
+        diskQueue.enqueue { wal.tick(now: now, into: &$0) }
         watchDisk(now: now, using: &services)
-        return journal.isOpen
+        return wal.isOpen
     }
 
     /// Lets time pass for the Raft groups, and answers what has waited too long for them.
@@ -181,7 +181,7 @@ package struct Replicas: ~Copyable {
         logSpreadRules(now: now, using: &services)
         proposeExpiry(now: now, using: &services)
         proposeStateChecks(now: now, using: &services)
-        raiseLevels(now: now, using: &services)
+        raiseFeatureVersions(now: now, using: &services)
         trimOutboxes(now: now, using: &services)
         dropUnusedParts(now: now, using: &services)
         quarantineDiffering(now: now, using: &services)
@@ -201,7 +201,7 @@ package struct Replicas: ~Copyable {
     }
 
     /// Whether the disk is free for what has reached the shards.
-    package var canFlush: Bool { journal.canFlush && !runState.isJournalEnded }
+    package var canFlush: Bool { wal.canFlush && !runState.isWALEnded }
 
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
@@ -211,19 +211,19 @@ package struct Replicas: ~Copyable {
             }
             closeBatch(of: index, now: now, using: &services)
         }
-        flushJournal(now: now, using: &services)
+        flushWAL(now: now, using: &services)
     }
 
-    /// Ends the journal of a loop that is to stop once nothing waits to be written to it; nothing is taken in from
+    /// Ends the WAL of a loop that is to stop once nothing waits to be written to it; nothing is taken in from
     /// then on.
-    package mutating func endJournal(now: Moment, using services: inout LoopServices) {
-        guard runState.isStopping, !runState.isJournalEnded, journal.isOpen, journal.canFlush,
-            !journal.hasOpenRecords,
+    package mutating func endWAL(now: Moment, using services: inout LoopServices) {
+        guard runState.isStopping, !runState.isWALEnded, wal.isOpen, wal.canFlush,
+            !wal.hasOpenRecords,
             !shards.indices.contains(where: { shards[$0].hasToPropose })
         else { return }
-        runState.endJournal()
-        journal.append(.cleanStop)
-        flushJournal(now: now, using: &services)
+        runState.endWAL()
+        wal.append(.cleanStop)
+        flushWAL(now: now, using: &services)
     }
 
     package mutating func endTurn(using services: inout LoopServices) {
@@ -264,7 +264,7 @@ package struct Replicas: ~Copyable {
                 return services.outbox.post(.frame(from: node, frame), to: loop)
             }
             receive(heartbeat, from: node, now: now, using: &services)
-        case .forward, .forwarded, .home, .query:
+        case .forward, .forwarded, .controlPlane, .query:
             preconditionFailure("\(frame.type) is for no replica")
         }
     }
@@ -321,7 +321,7 @@ package struct Replicas: ~Copyable {
         using services: inout LoopServices
     ) {
         // A waiting script needs later entries.
-        guard !catchUpWindow.isClosed(for: message.group) || shards[index].loan?.waiting != nil
+        guard !catchUpWindow.isClosed(for: message.group) || shards[index].offload?.waiting != nil
         else { return }
         let before = shards[index].heldByteCount
         shards[index].raft.receive(message, now: now, into: &raftEffects)
@@ -364,10 +364,10 @@ package struct Replicas: ~Copyable {
         return shards[index].machine
     }
 
-    /// Works out again which shard of this loop serves which slot. A replica may know of a split before the directory does.
+    /// Works out again which shard of this loop serves which slot. A replica may know of a split before the metadata does.
     mutating func indexSlots(by cluster: borrowing ClusterView) {
         shardOfSlot = Array(repeating: -1, count: SlotID.count)
-        for range in cluster.directory.slotTable.ranges {
+        for range in cluster.metadata.slotTable.ranges {
             guard let index = shardIndexes[range.shard] else { continue }
             let (isReady, served) = (shards[index].isReady, shards[index].slots)
             for slot in range.slots where !isReady || served.serves(SlotID(slot)) {
@@ -433,7 +433,7 @@ package enum ReplicaEvent: Sendable {
     case waited(gather: UInt64, followerCount: Int64?)
     /// A shard has not done its part, or may not have.
     case shardFailed(gather: UInt64, String, mayBeDone: Bool)
-    /// The homes of channels, or the next leader, must learn something of the messages of entries.
+    /// The owners of channels, or the next leader, must learn something of the messages of entries.
     case announces(Announcement)
     case relays(RelayOrder)
     /// The leader of a shard that ``StateMachine/relaysCaptures`` has applied an entry.

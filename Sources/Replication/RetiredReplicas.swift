@@ -21,9 +21,9 @@ struct RetiredReplicas {
         /// The replica of the group that this node needs rebuilt, if any.
         func report(of group: GroupID, by cluster: borrowing ClusterView) -> QuarantinedReplica? {
             let node = cluster.nodeID
-            let planned = cluster.directory.shards[group]?.target.first { $0.node == node }?.replica
+            let planned = cluster.metadata.shards[group]?.target.first { $0.node == node }?.replica
             // Cancelling a move restores the last confirmed replica, even if an unfinished rebuild has replaced it.
-            if replica != .unknown, replica.rawValue < cluster.directory.nextReplica,
+            if replica != .unknown, replica.rawValue < cluster.metadata.nextReplica,
                 let planned, planned < replica
             {
                 return QuarantinedReplica(
@@ -84,7 +84,7 @@ struct RetiredReplicas {
         _ replica: ReplicaID, of group: GroupID, from leader: NodeID, nextReplica: UInt64
     ) -> Bool {
         let isUnknown = records[group]?.replica == .unknown
-        if group != .directory {
+        if group != .metadata {
             // The leader repeats its answer. Once the metadata has caught up, it has allocated every ID that was ever here.
             guard isUnknown, hasMetadataCaughtUp else { return false }
             records[group]?.newestLost = ReplicaID(nextReplica - 1)

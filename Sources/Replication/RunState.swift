@@ -4,15 +4,15 @@
 package struct RunState {
     private(set) var isStopping = false
     /// Whether the WAL's last record, that of a clean stop, is written or being written.
-    package private(set) var isJournalEnded = false
+    package private(set) var isWALEnded = false
     /// Whether the node must exit: its disk has failed, or holds data that it can't read.
     package private(set) var hasFailed = false
 
     package mutating func requestStop() { isStopping = true }
 
-    mutating func endJournal() {
-        assert(isStopping && !isJournalEnded, "the WAL is ended early or twice")
-        isJournalEnded = true
+    mutating func endWAL() {
+        assert(isStopping && !isWALEnded, "the WAL is ended early or twice")
+        isWALEnded = true
     }
 
     mutating func fail() { hasFailed = true }

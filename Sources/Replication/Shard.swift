@@ -65,7 +65,7 @@ package struct Batch: Sendable {
     /// Whether the growth of one of the writes is only estimated, and which databases have an ``EntryBudget``.
     var hasEstimate = false
     var budgeted = DatabaseMask()
-    /// What a script goes by that is added now; `nil` for the defaults of the level.
+    /// What a script goes by that is added now; `nil` for the defaults of the feature version.
     var scriptTerms: ScriptTerms?
     /// The last time that it has logged for the ``ScriptClock``; 0 for none.
     var scriptTime: Int64 = 0
@@ -139,8 +139,8 @@ package struct RaftView: Sendable {
     var hasLongRequest = false
     /// Whether ``Shard/holdsWrites``, the ``WriteGate`` or ``Audience/awaitsListeners(in:)`` may stop a write.
     package var holdsWrites = false
-    /// The shard's apply level.
-    package var level = ApplyLevel.first
+    /// The shard's feature version.
+    package var featureVersion = FeatureVersion.first
     /// For a read that has come before, applied state is new enough.
     package var readableUntil = Instant.zero
     /// The shard clock when the view was made.
@@ -149,7 +149,7 @@ package struct RaftView: Sendable {
     /// Whether a small write can be taken, whatever its command, if there is memory and the shard isn't busy.
     var takesWrites: Bool {
         !isPaused && !lacksRoom && !hasLongRequest && !holdsWrites
-            && level >= ApplyLevel.newestCommand
+            && featureVersion >= FeatureVersion.newestCommand
     }
 }
 
@@ -162,11 +162,11 @@ package struct Shard: ~Copyable {
     package let replica: ReplicaID
     package var raft: RaftGroup
     var lifecycle = ShardLifecycle.active
-    /// `nil` while a worker thread has it; there is a ``loan`` then.
+    /// `nil` while a worker thread has it; there is an ``offload`` then.
     package private(set) var machine: StateMachine?
-    package private(set) var loan: Loan?
+    package private(set) var offload: Offload?
     package let local = LocalShardState()
-    /// See ``LoanPacing``.
+    /// See ``OffloadPacing``.
     var isResting = false
     /// A follower applies no further while it has reads to serve at this index.
     package var applyLimit: LogIndex?
@@ -209,7 +209,7 @@ package struct Shard: ~Copyable {
     package var heldByteCount = 0
     /// Set when the log lost entries other than by ``RaftGroup/evictEntries(through:byteCount:)``.
     var mustCountHeldBytes = false
-    /// Whether the record of its own last snapshot is in the journal's open batch.
+    /// Whether the record of its own last snapshot is in the WAL's open batch.
     var isSnapshotRecordOpen = false
     /// How much was logged while that snapshot was written.
     var snapshotOverlap: Int?
@@ -217,10 +217,10 @@ package struct Shard: ~Copyable {
     var hasFollowedWhileLoading = false
     /// The last snapshot, own or received.
     var storedSnapshot: StoredSnapshot?
-    /// Whether the file of the last snapshot was found damaged, and there is no other one yet.
+    /// Whether the file of the last snapshot was found corrupt, and there is no other one yet.
     var mustRenewSnapshot = false
     var hasRecordsToFlush = false
-    /// The last entry that the journal held when the node started.
+    /// The last entry that the WAL held when the node started.
     var recoveredIndex = LogIndex.zero
     package var check = StateCheck()
     /// When a comparison of states was last asked for here, or could have been.
@@ -249,7 +249,7 @@ package struct Shard: ~Copyable {
 
     /// The first invariant that does not hold. Takes time in proportion to the batches in flight.
     var brokenInvariant: String? {
-        if (machine == nil) == (loan == nil) { return "the state is either owned or lent" }
+        if (machine == nil) == (offload == nil) { return "the state is either owned or lent" }
         if resolvedOperation > lastOperation { return "only accepted operations are resolved" }
         if proposedByteCount != proposed.reduce(0, { $0 + $1.batch.byteCount }) {
             return "proposedByteCount is the size of the batches in flight"
@@ -268,7 +268,7 @@ package struct Shard: ~Copyable {
 
     /// Whether a request that has waited for the ``WorkWindow`` should be tried again. Behind a worker it may get `-BUSY`.
     package mutating func pollWindow() -> Bool {
-        window.poll(resolved: resolvedOperation) || loan != nil
+        window.poll(resolved: resolvedOperation) || offload != nil
     }
 
     /// Admits a ``DispatchTable/Row/isMetered`` request to the log, or returns `false` if it must wait.
@@ -343,22 +343,22 @@ package struct Shard: ~Copyable {
 
     package func stamp(now: Moment) -> Int64 { raft.stamp(now: now) }
 
-    package var kind: StateMachine.Kind { group == .directory ? .directory : .shard }
+    package var kind: StateMachine.Kind { group == .metadata ? .metadata : .shard }
     // No command changes these.
     package var isReady: Bool { machine?.isReady ?? true }
-    package var level: UInt16 {
-        @inline(__always) get { machine?.level ?? loan?.summary.level ?? 0 }
+    package var featureVersion: UInt16 {
+        @inline(__always) get { machine?.featureVersion ?? offload?.summary.featureVersion ?? 0 }
     }
     package var slots: ServedSlots { machine?.slots ?? summary.slots }
 
-    /// The sizes of the state; while it is lent, as they were at the hand-over.
-    package var summary: StateSummary { loan?.summary ?? StateSummary(of: ownedMachine) }
+    /// The sizes of the state; while it is offloaded, as they were at the hand-over.
+    package var summary: StateSummary { offload?.summary ?? StateSummary(of: ownedMachine) }
     /// The same with the figures that are too costly to compute on every tick.
     var detailedSummary: StateSummary {
-        loan?.summary ?? StateSummary(of: ownedMachine, countsTimedHashes: true)
+        offload?.summary ?? StateSummary(of: ownedMachine, countsTimedHashes: true)
     }
 
-    /// ``machine``, for code that applies an entry or serves an admitted request: neither happens while it is lent.
+    /// ``machine``, for code that applies an entry or serves an admitted request: neither happens while it is offloaded.
     package var ownedMachine: StateMachine {
         @inline(__always) get {
             guard let machine else { preconditionFailure("a lent state is used") }
@@ -366,23 +366,23 @@ package struct Shard: ~Copyable {
         }
     }
 
-    /// ``ownedMachine`` without counting the reference: it isn't lent during `body`.
+    /// ``ownedMachine`` without counting the reference: it isn't offloaded during `body`.
     @inline(__always)
     func withMachine<Result>(_ body: (StateMachine) -> Result) -> Result {
         unsafe Unmanaged.passUnretained(ownedMachine)._withUnsafeGuaranteedRef(body)
     }
 
     /// Gives up the state for a worker thread.
-    mutating func lend(_ loan: Loan) -> StateMachine {
-        defer { (machine, self.loan, viewTurn) = (nil, loan, 0) }
+    mutating func beginOffload(_ offload: Offload) -> StateMachine {
+        defer { (machine, self.offload, viewTurn) = (nil, offload, 0) }
         local.detach()
         return ownedMachine
     }
 
-    /// Ends the loan: with the state that comes back, or with an empty one if that isn't awaited.
-    mutating func endLoan(with machine: StateMachine) {
-        let readers = loan?.abandonedReaders ?? []
-        (self.machine, loan, viewTurn) = (machine, nil, 0)
+    /// Ends the offload: with the state that comes back, or with an empty one if that isn't awaited.
+    mutating func endOffload(with machine: StateMachine) {
+        let readers = offload?.abandonedReaders ?? []
+        (self.machine, offload, viewTurn) = (machine, nil, 0)
         local.attach(machine)
         for reader in readers { abandon(reader) }
     }
@@ -392,7 +392,7 @@ package struct Shard: ~Copyable {
         if let machine {
             machine.excuseGarbage { reader.abandon(to: machine) }
         } else {
-            loan?.abandonedReaders.append(reader)
+            offload?.abandonedReaders.append(reader)
         }
     }
 
@@ -513,10 +513,11 @@ package struct Shard: ~Copyable {
         open.commandCount += 1
     }
 
-    /// While the state is lent, a write counts as waiting: to log the end of a wait that is over is harmless.
+    /// While the state is offloaded, a write counts as waiting: to log the end of a wait that is over is harmless.
     func isWaiting(_ place: WaitingPlace) -> Bool {
         place.isRead
-            ? local.waitingReads.has(place.number) : machine?.waiters.has(place.number) ?? true
+            ? local.waitingReads.has(place.number)
+            : machine?.blockedClients.has(place.number) ?? true
     }
 
     /// Adds a read to the open batch.

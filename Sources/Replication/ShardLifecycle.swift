@@ -2,7 +2,7 @@ import Primitives
 
 /// The life cycle of a hosted replica: `active` and `splitting` alternate, and `retired` is final.
 ///
-/// Halts (``Shard/haltIndex``), loans and draining (``SplitCoordinator``) are not cases, because each can overlap `splitting`.
+/// Halts (``Shard/haltIndex``), offloads and draining (``SplitCoordinator``) are not cases, because each can overlap `splitting`.
 enum ShardLifecycle: Equatable {
     case active
     /// The log has an unapplied split entry, the first of them at this index. Requests wait until it is applied or truncated.

@@ -60,7 +60,8 @@ package struct SplitCoordinator: ~Copyable {
     static func mayPropose(_ plan: ShardSplit, to shard: borrowing Shard, now: Moment) -> Bool {
         guard let machine = shard.machine else { return false }
         return shard.lifecycle == .active && shard.canPropose(now: now) && !shard.isHalted
-            && machine.level >= ApplyLevel.splits && machine.slots.serves(plan.firstSlot)
+            && machine.featureVersion >= FeatureVersion.splits
+            && machine.slots.serves(plan.firstSlot)
             && shard.longRequest == nil && !machine.isSnapshotUnderWay
             && !shard.raft.isChangingConfiguration
             && shard.raft.configuration.voters.allSatisfy { plan.replica(on: $0.node) != nil }

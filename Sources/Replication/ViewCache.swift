@@ -39,7 +39,9 @@ package struct ViewCache {
         if fresh.isHalted, !cached.isHalted { return "isHalted" }
         if fresh.hasLongRequest, !cached.hasLongRequest { return "hasLongRequest" }
         if fresh.holdsWrites, !cached.holdsWrites { return "holdsWrites" }
-        if cached.isLeader, cached.level > fresh.level { return "the feature version" }
+        if cached.isLeader, cached.featureVersion > fresh.featureVersion {
+            return "the feature version"
+        }
         if now < cached.readableUntil, fresh.readableUntil == .zero { return "the lease" }
         return nil
     }

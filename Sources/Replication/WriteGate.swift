@@ -29,7 +29,7 @@ package struct WriteGate: Equatable, Sendable {
         guard followerCount > 0, lagSeconds > 0 else { return false }
         let goodCount = followers().count { follower in
             let limit = follower.match == .zero ? Self.graceMilliseconds : lagSeconds * 1000
-            return follower.state != .snapshot && follower.hindrance == .none
+            return follower.state != .snapshot && follower.impairment == .none
                 && !unreachableNodes.contains(follower.member.node)
                 && now.milliseconds(since: follower.lastHeard) <= limit
         }
@@ -63,7 +63,8 @@ package struct WriteGate: Equatable, Sendable {
         }
         switch services.executor.table.rows[row].script {
         case .run(let form)?:
-            let stopsUndeclared = isPaused || machine.level < ApplyLevel.clusterWideControls
+            let stopsUndeclared =
+                isPaused || machine.featureVersion < FeatureVersion.clusterWideControls
             guard ScriptCall.mayOnlyRead(form, request),
                 let call = try? ScriptCall(form, request, in: &machine.scripts),
                 !call.flags.isEmpty

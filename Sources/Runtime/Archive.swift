@@ -4,7 +4,7 @@ import Journal
 import Primitives
 import Telemetry
 
-/// Retention for point-in-time recovery: stores the commit marks, and deletes the files that ``JournalFolder`` has archived once
+/// Retention for point-in-time recovery: stores the commit marks, and deletes the files that ``WALDirectory`` has archived once
 /// they expire or the disk runs low.
 ///
 /// A file's age counts from its archiving. The files that were live at any instant suffice to rebuild that instant's state, so
@@ -22,7 +22,7 @@ final class Archive: @unchecked Sendable {
     private static let warningMilliseconds = 60_000
 
     private let configuration: NodeConfiguration
-    private let folders: [String]
+    private let directories: [String]
     private let marksPath: String
     private let startPath: String
     private let lock = Lock()
@@ -37,27 +37,27 @@ final class Archive: @unchecked Sendable {
     private var nextWarningAt: [String: Instant] = [:]
 
     /// `nil` if retention is off and has left no files.
-    init?(_ configuration: NodeConfiguration, _ folder: DataFolder) {
+    init?(_ configuration: NodeConfiguration, _ directory: DataDirectory) {
         self.configuration = configuration
-        folders = (0..<folder.journalCount).map {
-            folder.journalPath($0) + "/" + JournalFile.archiveName
+        directories = (0..<directory.walCount).map {
+            directory.walPath($0) + "/" + WALFile.archiveName
         }
-        marksPath = folder.path + "/" + CommitMarks.fileName
-        startPath = folder.path + "/" + HistoryStart.fileName
+        marksPath = directory.path + "/" + CommitMarks.fileName
+        startPath = directory.path + "/" + HistoryStart.fileName
         loadStart()
         guard configuration.settings.retentionMilliseconds == 0 else { return }
         guard (try? items().isEmpty) == false else { return nil }
         configuration.log(
             .warning,
-            "journal.retention is off, but \(folder.path)/journal-*/\(JournalFile.archiveName) still has files. "
+            "journal.retention is off, but \(directory.path)/journal-*/\(WALFile.archiveName) still has files. "
                 + "They stay until you delete them or the disk runs low")
     }
 
     /// Moves a file that the WAL no longer needs into its archive.
     ///
     /// - Returns: `false` if it holds no history, or is gone.
-    static func keep(_ file: JournalFile, of journal: String) throws(SystemError) -> Bool {
-        let (path, folder) = (journal + "/" + file.name, journal + "/" + JournalFile.archiveName)
+    static func keep(_ file: WALFile, of wal: String) throws(SystemError) -> Bool {
+        let (path, directory) = (wal + "/" + file.name, wal + "/" + WALFile.archiveName)
         guard try FileSystem.exists(path) else { return false }
         switch file {
         case .segment(let sequence):
@@ -66,9 +66,9 @@ final class Archive: @unchecked Sendable {
         case .snapshot: break
         case .partialSnapshot, .suspect, .head: return false
         }
-        try FileSystem.makeFolder(folder)
+        try FileSystem.makeDirectory(directory)
         try FileSystem.touch(path)
-        try FileSystem.rename(path, to: folder + "/" + file.name)
+        try FileSystem.rename(path, to: directory + "/" + file.name)
         return true
     }
 
@@ -183,15 +183,15 @@ final class Archive: @unchecked Sendable {
         let chosen = configuration.settings.retentionFreeByteCount
         return max(
             chosen > 0 ? chosen : min(size / 4, 10 << 30),
-            2 * folders.count * configuration.settings.segmentByteCount)
+            2 * directories.count * configuration.settings.segmentByteCount)
     }
 
     /// Oldest first.
     private func items() throws(SystemError) -> [Item] {
         var items: [Item] = []
-        for folder in folders where try FileSystem.exists(folder) {
-            for name in try FileSystem.names(in: folder) where JournalFile(name: name) != nil {
-                let path = folder + "/" + name
+        for directory in directories where try FileSystem.exists(directory) {
+            for name in try FileSystem.names(in: directory) where WALFile(name: name) != nil {
+                let path = directory + "/" + name
                 let usage = try FileSystem.usage(of: path)
                 items.append(
                     Item(path: path, byteCount: usage.byteCount, archivedAt: usage.modifiedAt))

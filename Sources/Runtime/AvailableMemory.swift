@@ -72,12 +72,12 @@ package struct AvailableMemory: Equatable, Sendable {
     }
 }
 
-/// A folder that shows cgroups with limits of memory.
+/// A directory that shows cgroups with limits of memory.
 private struct CgroupMount {
     let isVersionTwo: Bool
-    /// The path of the cgroup that the folder is. In a container it may be the container's own.
+    /// The path of the cgroup that the directory is. In a container it may be the container's own.
     private let root: [Substring]
-    private let folder: Substring
+    private let mountPoint: Substring
 
     /// From a line of `/proc/self/mountinfo` (proc(5)); `nil` for any other mount.
     init?(_ line: Substring) {
@@ -89,10 +89,10 @@ private struct CgroupMount {
         isVersionTwo = type == "cgroup2"
         guard isVersionTwo || type == "cgroup" && options.contains("memory") else { return nil }
         root = fields[3].split(separator: "/")
-        folder = fields[4]
+        mountPoint = fields[4]
     }
 
-    /// The files of a cgroup, and of those of its ancestors that the folder shows.
+    /// The files of a cgroup, and of those of its ancestors that the directory shows.
     func limitFiles(of cgroup: Substring) -> [String] {
         let path = cgroup.split(separator: "/")
         guard path.starts(with: root), !path.contains("..") else { return [] }
@@ -100,7 +100,7 @@ private struct CgroupMount {
             isVersionTwo
             ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
         return (root.count...path.count).flatMap { end -> [String] in
-            let directory = ([folder] + Array(path[root.count..<end])).joined(separator: "/")
+            let directory = ([mountPoint] + Array(path[root.count..<end])).joined(separator: "/")
             return names.map { "\(directory)/\($0)" }
         }
     }

@@ -27,7 +27,7 @@ package struct ClusterSecret: Equatable, Sendable {
         return UInt16(digest[0]) << 8 | UInt16(digest[1])
     }
 
-    /// Shows the other end of a sealed link that this one has the secret. Only these two know `binding`.
+    /// Shows the other end of an encrypted link that this one has the secret. Only these two know `binding`.
     func proof(for binding: [UInt8]) -> [UInt8] {
         Crypto.deriveKey(secret: visible, salt: binding, purpose: "martlet link proof 1")
     }
@@ -45,7 +45,7 @@ package struct ClusterSecret: Equatable, Sendable {
         return max(1, digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
-    /// Seals the gossip packets of the process that drew `salt`.
+    /// Encrypts the gossip packets of the process that drew `salt`.
     func gossipKey(salt: [UInt8]) -> [UInt8] {
         Crypto.deriveKey(secret: bytes, salt: salt, purpose: "martlet gossip 1")
     }

@@ -19,10 +19,10 @@ final class CopyWatch {
 
     /// Blocks for the first renewal: nothing may be acknowledged while an earlier process's marker still matches.
     init(_ context: LoopContext, loop: Loop, now: Instant) throws(SystemError) {
-        let marker = CopyMarker(directory: context.folder.path)
+        let marker = CopyMarker(directory: context.directory.path)
         self.context = context
         self.marker = marker
-        isMarkerCopied = context.folder.probation.isCopy
+        isMarkerCopied = context.directory.probation.isCopy
         warningAt = now.advanced(milliseconds: Self.warningMilliseconds)
         renewalAt = now
         if isMarkerCopied {
@@ -50,7 +50,7 @@ final class CopyWatch {
     func finish() { disk.finish() }
 
     func tick(now: Instant) {
-        guard !context.folder.probation.isActive else {
+        guard !context.directory.probation.isActive else {
             if warning == nil, now >= warningAt { warn() }
             return
         }

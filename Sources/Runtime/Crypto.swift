@@ -61,13 +61,14 @@ enum Crypto {
     }
 
     /// AES-256-GCM: the ciphertext, then its tag. A nonce is used once with a key.
-    static func seal(_ plain: [UInt8], key: [UInt8], nonce: [UInt8], context: [UInt8]) -> [UInt8] {
+    static func encrypt(_ plain: [UInt8], key: [UInt8], nonce: [UInt8], context: [UInt8]) -> [UInt8]
+    {
         precondition(key.count == keyByteCount && nonce.count == nonceByteCount)
         let cipher = unsafe EVP_CIPHER_CTX_new()
         defer { unsafe EVP_CIPHER_CTX_free(cipher) }
         return unsafe Array(unsafeUninitializedCapacity: plain.count + tagByteCount) {
-            sealed, count in
-            let base = sealed.baseAddress
+            encrypted, count in
+            let base = encrypted.baseAddress
             var length: Int32 = 0
             var isDone = unsafe EVP_EncryptInit_ex(cipher, EVP_aes_256_gcm(), nil, key, nonce) == 1
             isDone =
@@ -86,14 +87,14 @@ enum Crypto {
         }
     }
 
-    /// The plain bytes of what ``seal(_:key:nonce:context:)`` gave; `nil` if anything differs.
-    static func open(_ sealed: [UInt8], key: [UInt8], nonce: [UInt8], context: [UInt8])
+    /// The plain bytes of what ``encrypt(_:key:nonce:context:)`` gave; `nil` if anything differs.
+    static func open(_ encrypted: [UInt8], key: [UInt8], nonce: [UInt8], context: [UInt8])
         -> [UInt8]?
     {
         precondition(key.count == keyByteCount && nonce.count == nonceByteCount)
-        guard sealed.count >= tagByteCount else { return nil }
-        let plainByteCount = sealed.count - tagByteCount
-        var tag = Array(sealed[plainByteCount...])
+        guard encrypted.count >= tagByteCount else { return nil }
+        let plainByteCount = encrypted.count - tagByteCount
+        var tag = Array(encrypted[plainByteCount...])
         let cipher = unsafe EVP_CIPHER_CTX_new()
         defer { unsafe EVP_CIPHER_CTX_free(cipher) }
         var isGenuine = false
@@ -108,7 +109,7 @@ enum Crypto {
                 && EVP_DecryptUpdate(cipher, nil, &length, context, Int32(context.count)) == 1
             isGenuine =
                 unsafe isGenuine
-                && EVP_DecryptUpdate(cipher, base, &length, sealed, Int32(plainByteCount)) == 1
+                && EVP_DecryptUpdate(cipher, base, &length, encrypted, Int32(plainByteCount)) == 1
             isGenuine =
                 unsafe isGenuine
                 && EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_SET_TAG, Int32(tagByteCount), &tag)

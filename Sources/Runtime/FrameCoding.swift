@@ -6,25 +6,27 @@ import Primitives
 /// ```
 /// | byte count of type and body, u32 | CRC-32C of type and body, u32 | type, u8 | body |
 /// ```
-/// On a link with a ``LinkSeal`` the checksum is 0, and isn't looked at.
+/// On a link with a ``LinkCipher`` the checksum is 0, and isn't looked at.
 package enum FrameCoding {
     static let headerByteCount = 8
     /// The most bytes of a frame's type and body: the largest write with room to spare.
     package static let byteLimit = 128 << 20
 
     /// Appends `frame` as it is sent.
-    package static func append(_ frame: PeerFrame, isSealed: Bool = false, to bytes: inout [UInt8])
-    {
-        append(headerOf: frame, isSealed: isSealed, then: frame.body.span, to: &bytes)
+    package static func append(
+        _ frame: PeerFrame, isEncrypted: Bool = false, to bytes: inout [UInt8]
+    ) {
+        append(headerOf: frame, isEncrypted: isEncrypted, then: frame.body.span, to: &bytes)
     }
 
     /// Appends what comes before the frame's body, and `rest`.
     static func append(
-        headerOf frame: PeerFrame, isSealed: Bool, then rest: Span<UInt8>, to bytes: inout [UInt8]
+        headerOf frame: PeerFrame, isEncrypted: Bool, then rest: Span<UInt8>,
+        to bytes: inout [UInt8]
     ) {
         precondition(frame.body.count < byteLimit, "a frame of \(frame.body.count) bytes")
         let crc =
-            isSealed
+            isEncrypted
             ? 0
             : crc32c(
                 frame.body.span, continuing: crc32c([frame.type.rawValue].span))
@@ -41,7 +43,7 @@ package enum FrameCoding {
 package enum FrameFailure: Error, Equatable, Sendable {
     case badLength(Int)
     case badChecksum
-    /// A record of a sealed link is not the next one of the other end.
+    /// A record of an encrypted link is not the next one of the other end.
     case forged
 
     var text: String {
@@ -60,9 +62,9 @@ package struct FrameDecoder: Sendable {
     /// How many frames of an unknown type were skipped: later versions may have more types.
     package private(set) var unknownCount = 0
 
-    private let isSealed: Bool
+    private let isEncrypted: Bool
 
-    package init(isSealed: Bool = false) { self.isSealed = isSealed }
+    package init(isEncrypted: Bool = false) { self.isEncrypted = isEncrypted }
 
     /// Appends the frames that `bytes` complete.
     ///
@@ -99,7 +101,7 @@ package struct FrameDecoder: Sendable {
         swap(&whole, &partial)
         let content = FrameCoding.headerByteCount
         guard
-            isSealed
+            isEncrypted
                 || crc32c(whole.span.extracting(content...)) == whole.span.littleEndianWord(at: 4)
         else { throw .badChecksum }
         let type = FrameType(rawValue: whole[content])
@@ -128,7 +130,7 @@ package struct FrameDecoder: Sendable {
             let end = start + (try Self.byteCount(of: header))
             guard end <= bytes.count else { break }
             let content = bytes.extracting(start..<end)
-            guard isSealed || crc32c(content) == header.littleEndianWord(at: 4) else {
+            guard isEncrypted || crc32c(content) == header.littleEndianWord(at: 4) else {
                 throw .badChecksum
             }
             if let type = FrameType(rawValue: content[0]) {

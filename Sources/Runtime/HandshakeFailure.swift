@@ -6,7 +6,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
     /// What came is no handshake of Martlet's.
     case malformed(String)
     case noCommonProtocol(ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>)
-    case noCommonApplyLevel(ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>)
+    case noCommonFeatureVersion(ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>)
     case otherCluster(ours: ClusterID, theirs: ClusterID)
     case otherNode(expected: NodeID, found: NodeID)
     /// The address leads back to this node, or the other end is a copy of it.
@@ -29,7 +29,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
         switch self {
         case .malformed: 1
         case .noCommonProtocol: 2
-        case .noCommonApplyLevel: 3
+        case .noCommonFeatureVersion: 3
         case .otherCluster: 4
         case .otherNode: 5
         case .ourselves: 6
@@ -48,7 +48,7 @@ extension HandshakeFailure: CustomStringConvertible {
             "it sent no valid handshake (\(what))"
         case .noCommonProtocol(let ours, let theirs):
             "it speaks protocol versions \(text(theirs)), this node \(text(ours))"
-        case .noCommonApplyLevel(let ours, let theirs):
+        case .noCommonFeatureVersion(let ours, let theirs):
             if theirs.upperBound < ours.lowerBound {
                 "its release is too old: it supports feature version \(theirs.upperBound), and the cluster has "
                     + "reached \(ours.lowerBound)"

@@ -26,7 +26,7 @@ final class IncomingLink {
     /// Storage for the frames of one read.
     private var spareFrames: [PeerFrame] = []
     /// `nil` from an earlier release.
-    private var seal: LinkSeal?
+    private var cipher: LinkCipher?
     private var embargo: CopyProbation.Embargo?
 
     init(
@@ -96,10 +96,10 @@ final class IncomingLink {
             if let agreement, !migrate(agreement) { authenticated(agreement) }
         } catch {
             _ = connection.send(output.span)
-            if case .noCommonApplyLevel(let ours, let theirs) = error,
+            if case .noCommonFeatureVersion(let ours, let theirs) = error,
                 theirs.upperBound < ours.lowerBound, let node = handshake?.claimedNode
             {
-                shell.mailboxes[0].post(.outdated(node, applyLevel: theirs.upperBound))
+                shell.mailboxes[0].post(.outdated(node, featureVersion: theirs.upperBound))
             }
             ended("\(error)")
         }
@@ -160,10 +160,10 @@ final class IncomingLink {
             let remainder = handshake?.remainder ?? []
             agreement = proposal
             self.proposal = nil
-            seal = handshake?.makeSeal()
-            decoder = FrameDecoder(isSealed: seal != nil)
+            cipher = handshake?.makeCipher()
+            decoder = FrameDecoder(isEncrypted: cipher != nil)
             handshake = nil
-            if shell.context.folder.probation.isActive {
+            if shell.context.directory.probation.isActive {
                 embargo = CopyProbation.Embargo(
                     electionMilliseconds: shell.context.configuration.settings.electionMilliseconds,
                     now: SystemClock.now().boot)
@@ -178,8 +178,8 @@ final class IncomingLink {
         var frames = exchange(&spareFrames, with: [])
         var failure: FrameFailure?
         do throws(FrameFailure) {
-            if let seal {
-                try seal.open(bytes) { plain throws(FrameFailure) in
+            if let cipher {
+                try cipher.open(bytes) { plain throws(FrameFailure) in
                     try decoder.receive(plain, into: &frames)
                 }
             } else {
@@ -194,19 +194,19 @@ final class IncomingLink {
         spareFrames = frames
         if let failure {
             ended(failure.text)
-        } else if let seal, seal.hasNewProofs {
-            seal.hasNewProofs = false
-            if !seal.isProven(by: shell.secrets) { ended(LinkLimits.noCommonSecret) }
+        } else if let cipher, cipher.hasNewProofs {
+            cipher.hasNewProofs = false
+            if !cipher.isProven(by: shell.secrets) { ended(LinkLimits.noCommonSecret) }
         }
     }
 
     /// Shows the other end the node's secrets, or ends if that has none of them.
     func secretsChanged(haveLostOne: Bool) {
-        guard seal?.isProven(by: shell.secrets) ?? !haveLostOne else {
+        guard cipher?.isProven(by: shell.secrets) ?? !haveLostOne else {
             return ended(LinkLimits.noCommonSecret)
         }
         var output: [UInt8] = []
-        seal?.prove(shell.secrets, into: &output)
+        cipher?.prove(shell.secrets, into: &output)
         _ = connection.send(output.span)
     }
 

@@ -7,7 +7,7 @@ package struct LinkAgreement: Equatable, Sendable {
     /// The highest that both ends speak.
     package var protocolVersion: UInt16
     /// The highest that both ends can run.
-    package var applyLevel: UInt16
+    package var featureVersion: UInt16
 }
 
 /// The handshake of a peer link: bytes in, bytes out.
@@ -26,8 +26,8 @@ package struct LinkAgreement: Equatable, Sendable {
 /// proof from being sent back as the other's. The initiator proves first: a stranger who connects gets no
 /// proof that guessed secrets could be tried on.
 ///
-/// A challenge is the public half of a fresh X25519 key. From ``sealedProtocol`` on, all that follows on the connection is
-/// sealed with what the two keys agree on: who learns the secret later can't read it.
+/// A challenge is the public half of a fresh X25519 key. From ``encryptedProtocol`` on, all that follows on the connection is
+/// encrypted with what the two keys agree on: who learns the secret later can't read it.
 package struct LinkHandshake: Sendable {
     package enum Role: UInt8, Sendable {
         case initiator = 1
@@ -49,7 +49,7 @@ package struct LinkHandshake: Sendable {
     }
 
     static let challengeByteCount = 32
-    static let sealedProtocol: UInt16 = 2
+    static let encryptedProtocol: UInt16 = 2
     /// Far above what a hello has, with room for later versions' additions.
     static let bodyLimit = 8192
     private static let magic: UInt32 = 0x4B4C_544D
@@ -63,8 +63,8 @@ package struct LinkHandshake: Sendable {
     private let proxySecrets: [ClusterSecret]
     private let privateKey: [UInt8]
     private var peerKey: [UInt8] = []
-    /// Once both have proven the secret, unless the link is not to be sealed.
-    private var sealKey: [UInt8]?
+    /// Once both have proven the secret, unless the link is not to be encrypted.
+    private var encryptionKey: [UInt8]?
     private var ownHello: [UInt8] = []
     private var phase = Phase.awaitingHello
     /// Who the other end says that it is, proven or not.
@@ -123,8 +123,8 @@ package struct LinkHandshake: Sendable {
     package var remainder: [UInt8] { input }
 
     /// For what follows an agreement; `nil` with an earlier release. Call it once.
-    package func makeSeal() -> LinkSeal? {
-        sealKey.map { LinkSeal(key: $0, role: role, secret: secrets[0]) }
+    package func makeCipher() -> LinkCipher? {
+        encryptionKey.map { LinkCipher(key: $0, role: role, secret: secrets[0]) }
     }
 
     /// Lets the initiator in.
@@ -185,11 +185,14 @@ package struct LinkHandshake: Sendable {
                 secrets.removeFirst()
             }
             let version = min(identity.protocols.upperBound, peer.protocols.upperBound)
-            if version >= Self.sealedProtocol { sealKey = try agreeOnKey(peerHello: peerHello) }
+            if version >= Self.encryptedProtocol {
+                encryptionKey = try agreeOnKey(peerHello: peerHello)
+            }
             phase = role == .acceptor ? .awaitingAdmission(peerHello: peerHello) : .over
             return LinkAgreement(
                 peer: peer, protocolVersion: version,
-                applyLevel: min(identity.applyLevels.upperBound, peer.applyLevels.upperBound))
+                featureVersion: min(
+                    identity.featureVersions.upperBound, peer.featureVersions.upperBound))
         case (.awaitingProof(_, let peerHello), .refusal):
             let code = body.first ?? 0
             guard role == .initiator, let reason = LinkRefusal(rawValue: code),
@@ -228,8 +231,9 @@ package struct LinkHandshake: Sendable {
         guard identity.protocols.overlaps(peer.protocols) else {
             throw .noCommonProtocol(ours: identity.protocols, theirs: peer.protocols)
         }
-        guard identity.applyLevels.overlaps(peer.applyLevels) else {
-            throw .noCommonApplyLevel(ours: identity.applyLevels, theirs: peer.applyLevels)
+        guard identity.featureVersions.overlaps(peer.featureVersions) else {
+            throw .noCommonFeatureVersion(
+                ours: identity.featureVersions, theirs: peer.featureVersions)
         }
         guard peer.node != identity.node else { throw .ourselves }
         if let expectedNode, peer.node != expectedNode {

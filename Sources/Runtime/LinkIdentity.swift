@@ -6,8 +6,8 @@ package import Topology
 package struct LinkIdentity: Equatable, Sendable {
     /// The versions of the frames' format that it speaks.
     package var protocols: ClosedRange<UInt16>
-    /// The apply levels that it can run.
-    package var applyLevels: ClosedRange<UInt16>
+    /// The feature versions that it can run.
+    package var featureVersions: ClosedRange<UInt16>
     /// `nil` before it has joined a cluster.
     package var cluster: ClusterID?
     package var node: NodeID
@@ -25,11 +25,11 @@ package struct LinkIdentity: Equatable, Sendable {
     private static let proxyBit: UInt8 = 0x80
 
     package init(
-        protocols: ClosedRange<UInt16>, applyLevels: ClosedRange<UInt16>, cluster: ClusterID?,
+        protocols: ClosedRange<UInt16>, featureVersions: ClosedRange<UInt16>, cluster: ClusterID?,
         node: NodeID, starts: StartHistory, loop: UInt16, kind: LinkKind
     ) {
         self.protocols = protocols
-        self.applyLevels = applyLevels
+        self.featureVersions = featureVersions
         self.cluster = cluster
         self.node = node
         self.starts = starts
@@ -41,7 +41,7 @@ package struct LinkIdentity: Equatable, Sendable {
         for number in [protocols.lowerBound, protocols.upperBound] {
             bytes.append(littleEndian: number)
         }
-        for number in [applyLevels.lowerBound, applyLevels.upperBound] {
+        for number in [featureVersions.lowerBound, featureVersions.upperBound] {
             bytes.append(littleEndian: number)
         }
         bytes.append(littleEndian: cluster?.rawValue ?? 0)
@@ -53,7 +53,7 @@ package struct LinkIdentity: Equatable, Sendable {
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         protocols = try Self.readRange(&reader, "protocol versions")
-        applyLevels = try Self.readRange(&reader, "apply levels")
+        featureVersions = try Self.readRange(&reader, "apply levels")
         let cluster = try reader.read(UInt64.self, "cluster id")
         self.cluster = cluster == 0 ? nil : ClusterID(cluster)
         node = NodeID(try reader.read(UInt64.self, "node id"))

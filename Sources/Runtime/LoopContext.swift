@@ -9,7 +9,7 @@ import Telemetry
 struct LoopContext: Sendable {
     let configuration: NodeConfiguration
     /// `nil` in a proxy.
-    let dataFolder: DataFolder?
+    let dataDirectory: DataDirectory?
     let state: RunState
     /// Those of the start; never none.
     let secrets: [ClusterSecret]
@@ -32,12 +32,12 @@ struct LoopContext: Sendable {
     /// Connections to the peer listener that haven't proven the secret yet.
     let unprovenLinks = ConnectionPlaces()
 
-    var loopCount: Int { dataFolder?.journalCount ?? 1 }
+    var loopCount: Int { dataDirectory?.walCount ?? 1 }
 
     /// For code that only nodes run.
-    var folder: DataFolder {
-        guard let dataFolder else { preconditionFailure("a proxy has no data directory") }
-        return dataFolder
+    var directory: DataDirectory {
+        guard let dataDirectory else { preconditionFailure("a proxy has no data directory") }
+        return dataDirectory
     }
 
     func log(_ level: LogLevel, _ text: String) { configuration.log(level, text) }

@@ -5,16 +5,16 @@ import Primitives
 
 extension LoopShell {
     /// The protocol versions of this version of Martlet.
-    static let protocols: ClosedRange<UInt16> = 1...LinkHandshake.sealedProtocol
+    static let protocols: ClosedRange<UInt16> = 1...LinkHandshake.encryptedProtocol
 
     /// A new handshake, in the name of this loop.
     func handshake(_ role: LinkHandshake.Role, kind: LinkKind, expecting node: NodeID?)
         -> LinkHandshake
     {
-        // A node without the cluster's level could follow neither the directory nor a shard.
-        let applyLevels = core.clusterLevel...ApplyLevel.newest
+        // A node without the cluster's feature version could follow neither the metadata nor a shard.
+        let featureVersions = core.clusterFeatureVersion...FeatureVersion.newest
         var identity = LinkIdentity(
-            protocols: Self.protocols, applyLevels: applyLevels, cluster: cluster,
+            protocols: Self.protocols, featureVersions: featureVersions, cluster: cluster,
             node: nodeID, starts: starts, loop: UInt16(index), kind: kind)
         identity.passwordMark = secrets[0].mark(
             ofPassword: context.configuration.settings.passwordBytes)
@@ -34,7 +34,7 @@ extension LoopShell {
         core.adopt(credentials.tls)
         let former = secrets
         if !credentials.secrets.isEmpty { secrets = credentials.secrets.map(ClusterSecret.init) }
-        home?.use(credentials, hasOtherSecrets: secrets != former)
+        controlPlane?.use(credentials, hasOtherSecrets: secrets != former)
         guard secrets != former else { return }
         let haveLostOne = !former.allSatisfy(secrets.contains)
         for link in links { link.secretsChanged(haveLostOne: haveLostOne, now: now.boot) }
@@ -78,11 +78,14 @@ extension LoopShell {
         resumeRegularTicks()
         if let proxy { return proxy.linkChanged(link, now: now) }
         core.linkChanged(
-            link.peer.node, link.kind, isUp: link.isUp, applyLevel: link.applyLevel, now: now)
+            link.peer.node, link.kind, isUp: link.isUp, featureVersion: link.featureVersion,
+            now: now)
         guard link.kind == .consensus else { return }
         let verb = link.isUp ? "up" : "down"
         context.log(.info, "link to node \(link.peer.label) at \(link.peer.address) is \(verb)")
-        if link.isUp { home?.linkUp(link.peer.node, applyLevel: link.applyLevel, now: now) }
+        if link.isUp {
+            controlPlane?.linkUp(link.peer.node, featureVersion: link.featureVersion, now: now)
+        }
     }
 
     /// A link has sent all that it had, and was to say so.
@@ -153,14 +156,14 @@ extension LoopShell {
     func received(_ frame: PeerFrame, from node: NodeID) {
         let now = eventTime()
         needsEndOfTurn = true
-        guard frame.type == .home else {
+        guard frame.type == .controlPlane else {
             core.frameReceived(from: node, frame, now: now)
             return
         }
-        if let home {
-            home.received(frame: frame.body, from: node, now: now)
+        if let controlPlane {
+            controlPlane.received(frame: frame.body, from: node, now: now)
         } else {
-            mailboxes[0].post(.homeFrame(from: node, frame.body))
+            mailboxes[0].post(.controlPlaneFrame(from: node, frame.body))
         }
     }
 }

@@ -22,11 +22,11 @@ final class LoopShell {
     let index: Int
     let nodeID: NodeID
     let loop: Loop
-    /// `nil` in a proxy, which has ``proxy`` instead of ``home`` and ``listeners``.
-    let journal: JournalFolder?
+    /// `nil` in a proxy, which has ``proxy`` instead of ``controlPlane`` and ``listeners``.
+    let wal: WALDirectory?
     var proxy: ProxyShell?
     var core: LoopCore
-    var home: HomeShell?
+    var controlPlane: ControlPlaneShell?
     var listeners: Listeners?
     /// By which they know the shell.
     var reference: ShellReference?
@@ -94,7 +94,7 @@ final class LoopShell {
     private(set) var isStopping = false
 
     static let tickMilliseconds = 10
-    private static let homeTicks = 5
+    private static let controlPlaneTicks = 5
     private static let usageTicks = 100
     private static let markTicks = 10
     /// Rounds of effects in one turn before other events get theirs.
@@ -102,15 +102,15 @@ final class LoopShell {
     private static let inlineWriteByteCount = 256 << 10
 
     init(
-        context: LoopContext, index: Int, nodeID: NodeID, loop: Loop, journal: JournalFolder?,
+        context: LoopContext, index: Int, nodeID: NodeID, loop: Loop, wal: WALDirectory?,
         core: consuming LoopCore
     ) {
         self.context = context
         self.index = index
         self.nodeID = nodeID
         self.loop = loop
-        self.journal = journal
-        hugePages = context.loopCount == 1 && journal != nil ? HugePages() : nil
+        self.wal = wal
+        hugePages = context.loopCount == 1 && wal != nil ? HugePages() : nil
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets
@@ -119,17 +119,17 @@ final class LoopShell {
 
     deinit { reference?.shell = nil }
 
-    private func startDiskThreads(_ journal: JournalFolder) throws(SystemError) {
+    private func startDiskThreads(_ wal: WALDirectory) throws(SystemError) {
         disk = try DiskThread(
             name: "disk-\(index)", loop: loop,
             perform: { work in
                 switch work {
                 case .request(let request):
-                    let outcome = journal.perform(request)
-                    if journal.isWritebackDue { journal.startWriteback() }
+                    let outcome = wal.perform(request)
+                    if wal.isWritebackDue { wal.startWriteback() }
                     return outcome
                 case .startWriteback:
-                    journal.startWriteback()
+                    wal.startWriteback()
                     return nil
                 }
             },
@@ -146,11 +146,11 @@ final class LoopShell {
             for outcome in outcomes { core.segmentMade(outcome, now: now) }
         }
         self.segments = segments
-        journal.whenSegmentMade { segments.post($0) }
-        let folder = SnapshotFolder(path: journal.path, shortage: context.shortage)
+        wal.whenSegmentMade { segments.post($0) }
+        let directory = SnapshotDirectory(path: wal.path, shortage: context.shortage)
         snapshots = try DiskThread(
             name: "snapshots-\(index)", loop: loop, isInBackground: true,
-            perform: { folder.perform($0) },
+            perform: { directory.perform($0) },
             completed: { [unowned self] outcomes in
                 let now = eventTime()
                 needsEndOfTurn = true
@@ -161,7 +161,7 @@ final class LoopShell {
     /// Starts the disk threads, the clock and the core.
     func start(mailboxes: [Mailbox<ShellMail>]) throws(SystemError) {
         self.mailboxes = mailboxes
-        if let journal { try startDiskThreads(journal) }
+        if let wal { try startDiskThreads(wal) }
         try loop.atEndOfTurn { [unowned self] in endTurn() }
         timer = LoopTimer(loop: loop)
         startTimer()
@@ -186,10 +186,10 @@ final class LoopShell {
 
         for task in tasks { context.workers.interrupt(task) }
         if index == 0 { context.workers.close() }
-        home?.finish()
+        controlPlane?.finish()
         disk?.finish()
         snapshots?.finish()
-        journal?.finish()
+        wal?.finish()
         segments?.close()
     }
 
@@ -201,10 +201,10 @@ final class LoopShell {
         hugePages?.extend()
         if index == 0 { context.shortage.tick(now: now.boot) }
         core.noteDescriptors(areUsedUp: context.shortage.isPresent)
-        core.noteRefusalOfWrite(code: journal?.refusalOfWrite ?? 0, now: now)
+        core.noteRefusalOfWrite(code: wal?.refusalOfWrite ?? 0, now: now)
         if let percent = meter.takeUsage() { core.noteProcessorUsage(percent: percent) }
         core.tick(now: now)
-        if core.endProbationIfCaughtUp() { context.folder.probation.loopCaughtUp() }
+        if core.endProbationIfCaughtUp() { context.directory.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
             context.workers.grow(core.settings, context)
         }
@@ -217,13 +217,13 @@ final class LoopShell {
         }
         if tickCount % Self.markTicks == 0 { context.archive?.report(core.commitMarks(now: now)) }
         tickCount += pacer.isSlow ? TickPacer.slowFactor : 1
-        let isHomeTick = tickCount % Self.homeTicks == 0
-        if isHomeTick { home?.tick(now: now) }
+        let isControlPlaneTick = tickCount % Self.controlPlaneTicks == 0
+        if isControlPlaneTick { controlPlane?.tick(now: now) }
         continueDraining(now: now)
         continueDisconnecting(now: now)
         let needsTicks = proxy != nil || drainingSince != nil || disconnectingSince != nil
         // Slow ticks must meet the multiples at which the periodic work above is done.
-        if pacer.noteTick(mark: needsTicks ? nil : core.idleMark, mayBegin: isHomeTick) {
+        if pacer.noteTick(mark: needsTicks ? nil : core.idleMark, mayBegin: isControlPlaneTick) {
             startTimer()
         }
     }
@@ -233,8 +233,8 @@ final class LoopShell {
         needsEndOfTurn = true
         for message in mail {
             switch message {
-            case .core(let message, let sender, .home):
-                home?.received(message, from: sender, now: now)
+            case .core(let message, let sender, .controlPlane):
+                controlPlane?.received(message, from: sender, now: now)
             case .core(let message, let sender, .loop): deliver(message, from: sender, now: now)
             case .client(let descriptor, let kind, let place):
                 serve(descriptor, kind, place, now: now)
@@ -243,14 +243,14 @@ final class LoopShell {
                 adopt(connection, client, place, now: now)
             case .migratedLink(let connection, let handshake, let agreement):
                 adopt(connection, handshake, agreement, now: now)
-            case .homeFrame(let node, let body):
-                home?.received(frame: body, from: node, now: now)
+            case .controlPlaneFrame(let node, let body):
+                controlPlane?.received(frame: body, from: node, now: now)
             case .links(let peers, let starts):
                 self.starts = starts
                 keepLinks(to: peers)
             case .linkProven(let peer, let link, let loop):
-                guard let home else { continue }
-                let admission = home.admit(peer, now: now)
+                guard let controlPlane else { continue }
+                let admission = controlPlane.admit(peer, now: now)
                 mailboxes[loop].post(
                     .linkDecided(peer.node, peer.starts.latest, link: link, admission))
             case .linkDecided(let node, let start, let number, let admission):
@@ -259,9 +259,10 @@ final class LoopShell {
                 } else if admission == .admitted {
                     mailboxes[0].post(.linkEnded(node, start))
                 }
-            case .linkEnded(let node, let start): home?.linkEnded(from: node, start)
-            case .refused(let node): home?.refused(by: node, now: now)
-            case .outdated(let node, let level): home?.noteOldRelease(of: node, applyLevel: level)
+            case .linkEnded(let node, let start): controlPlane?.linkEnded(from: node, start)
+            case .refused(let node): controlPlane?.refused(by: node, now: now)
+            case .outdated(let node, let featureVersion):
+                controlPlane?.noteOldRelease(of: node, featureVersion: featureVersion)
             case .disconnect(let node): disconnect(node)
             case .proxyLink(let mail, let route): proxyRouter?.received(mail, about: route)
             case .proxyCounts(let reply): reply(proxyRouter?.counts)
@@ -269,15 +270,15 @@ final class LoopShell {
             case .drain: drain(now: now)
             case .leave:
                 isLeaving = true
-                home?.beginLeaving(now: now)
+                controlPlane?.beginLeaving(now: now)
             case .disconnectClients: disconnectClients(now: now)
             case .clientsDisconnected: loopDisconnected(now: now)
             case .stop: stop(now: now)
             case .abandon: loop.stop()
-            case .status(let reply): home?.status(reply, now: now)
-            case .history(let reply): home?.history(reply, now: now)
-            case .folder(let measures): home?.measured(measures)
-            case .request(let wish, let reply): reply(home?.request(wish))
+            case .status(let reply): controlPlane?.status(reply, now: now)
+            case .history(let reply): controlPlane?.history(reply, now: now)
+            case .directory(let measures): controlPlane?.measured(measures)
+            case .request(let request, let reply): reply(controlPlane?.request(request))
             case .metrics(let reply): reply(core.metrics())
             case .keySamples(let observer, let poll, let reply):
                 needsEndOfTurn = true
@@ -389,9 +390,9 @@ final class LoopShell {
             effects.reverse()
             while let effect = effects.popLast() { carryOut(effect, now: now) }
             swap(&effects, &spareEffects)
-            let isHomeQuiet =
-                home?.carryOutEffects(now: now) ?? proxy?.carryOutEffects(now: now) ?? true
-            if isQuiet, isHomeQuiet, !needsEndOfTurn { break }
+            let isControlPlaneQuiet =
+                controlPlane?.carryOutEffects(now: now) ?? proxy?.carryOutEffects(now: now) ?? true
+            if isQuiet, isControlPlaneQuiet, !needsEndOfTurn { break }
         }
         if round == Self.roundLimit { mailboxes[index].post(.wake) }
         flushLinks()
@@ -455,14 +456,14 @@ final class LoopShell {
     /// to do it is made here, which saves two changes of threads and keeps the order. Writing to disk is
     /// begun on the disk thread, because that may block.
     private func perform(_ request: DiskRequest, now: Moment) {
-        guard let disk, let journal else { return NullDisk.complete(request, of: self, now: now) }
+        guard let disk, let wal else { return NullDisk.complete(request, of: self, now: now) }
         if case .write(_, _, let bytes, sync: false) = request,
             context.configuration.settings.durability == .periodic, disk.outstandingCount == 0,
-            bytes.count <= Self.inlineWriteByteCount, let outcome = journal.performAtOnce(request)
+            bytes.count <= Self.inlineWriteByteCount, let outcome = wal.performAtOnce(request)
         {
             needsEndOfTurn = true
             core.diskCompleted(outcome, now: now)
-            if journal.isWritebackDue { disk.submit(.startWriteback) }
+            if wal.isWritebackDue { disk.submit(.startWriteback) }
         } else {
             // A commit waits for a follower's disk, so its entries go ahead of the local write and of the clients' replies.
             flushLinks()
@@ -472,13 +473,13 @@ final class LoopShell {
 
     private func post(_ message: CoreMessage, to target: CoreID, now: Moment) {
         switch target {
-        case .home:
-            if let home {
-                home.received(message, from: .loop(index), now: now)
+        case .controlPlane:
+            if let controlPlane {
+                controlPlane.received(message, from: .loop(index), now: now)
             } else if let proxy {
                 proxy.received(message, now: now)
             } else {
-                mailboxes[0].post(.core(message, from: .loop(index), to: .home))
+                mailboxes[0].post(.core(message, from: .loop(index), to: .controlPlane))
             }
         case .loop(let number):
             // Also to itself: it comes in the next turn, after other events.
@@ -503,15 +504,15 @@ final class LoopShell {
             proxy.closeListener()
             return disconnectClients(now: now)
         }
-        home?.beginDraining(now: now)
+        controlPlane?.beginDraining(now: now)
         continueDraining(now: now)
     }
 
     private func continueDraining(now: Moment) {
-        guard let home, disconnectingSince == nil else { return }
-        if isLeaving, !home.isLeaving, drainingSince == nil { return drain(now: now) }
+        guard let controlPlane, disconnectingSince == nil else { return }
+        if isLeaving, !controlPlane.isLeaving, drainingSince == nil { return drain(now: now) }
         guard let drainingSince,
-            home.isDrained
+            controlPlane.isDrained
                 || now.boot.milliseconds(since: drainingSince) >= Self.drainMilliseconds
         else { return }
         closeForClients(now: now)

@@ -19,7 +19,7 @@ struct LoopThread: Sendable {
         do throws(StartError) {
             let loop = try refusing { () throws(SystemError) in try Loop() }
             defer { loop.close() }
-            let shell = try context.dataFolder == nil ? makeProxyShell(loop) : makeShell(loop)
+            let shell = try context.dataDirectory == nil ? makeProxyShell(loop) : makeShell(loop)
             let mailbox = try refusing { () throws(SystemError) in
                 try Mailbox<ShellMail>(loop: loop) { shell.received($0) }
             }
@@ -40,7 +40,7 @@ struct LoopThread: Sendable {
     private func serve(_ shell: LoopShell, _ mailboxes: [Mailbox<ShellMail>]) {
         do throws(SystemError) {
             if index == 0 {
-                try shell.home?.startDisk()
+                try shell.controlPlane?.startDisk()
                 if context.configuration.handlesSignals { try watchSignals(shell.loop, mailboxes) }
             }
             try unsafe context.crashRecorder?.watch(shell.core.applyMark.address)
@@ -77,19 +77,19 @@ struct LoopThread: Sendable {
         let now = SystemClock.now()
         let shellReference = ShellReference()
         var listeners: Listeners?
-        var home: HomeCore?
+        var controlPlane: ControlPlaneCore?
         var nodeID = nodeID
         if index == 0 {
             let opened = try Listeners(
                 loop: loop, configuration: context.configuration, loopCount: context.loopCount,
                 fail: { shellReference.shell?.acceptFailed($0) },
                 accept: { shellReference.shell?.accepted($0, $1, for: $2) },
-                receive: { shellReference.shell?.home?.received(packet: $0, from: $1) })
+                receive: { shellReference.shell?.controlPlane?.received(packet: $0, from: $1) })
             opened.sentinel.owner = shellReference
-            let core = try makeHome(opened, now: now)
+            let core = try makeControlPlane(opened, now: now)
             nodeID = core.nodeID
             context.recoveryMeter.identify(core.nodeID, cluster: core.clusterID)
-            home = consume core
+            controlPlane = consume core
             listeners = opened
         }
         guard let nodeID else { preconditionFailure("loop \(index) has no node id") }
@@ -98,55 +98,57 @@ struct LoopThread: Sendable {
             log(.warning, $0)
             archive?.noteLoss(through: SystemClock.now().wallMilliseconds)
         }
-        let journal = JournalFolder(
-            path: context.folder.journalPath(index),
+        let wal = WALDirectory(
+            path: context.directory.walPath(index),
             zeros: context.configuration.settings.durability == .periodic ? .setAside : .written,
             shortage: context.shortage,
             archiveFailed: context.configuration.settings.retentionMilliseconds > 0 ? warn : nil)
-        let core = try makeCore(nodeID, journal, now: now)
+        let core = try makeCore(nodeID, wal, now: now)
         let shell = LoopShell(
-            context: context, index: index, nodeID: nodeID, loop: loop, journal: journal,
+            context: context, index: index, nodeID: nodeID, loop: loop, wal: wal,
             core: core)
         shell.proxyRouter = ProxyRouter(shell: shell)
         shellReference.shell = shell
         shell.reference = shellReference
         shell.listeners = listeners
-        if let home = consume home {
-            shell.cluster = home.clusterID
-            let homeShell = HomeShell(shell: shell, core: home)
-            shell.home = homeShell
+        if let controlPlane = consume controlPlane {
+            shell.cluster = controlPlane.clusterID
+            let controlPlaneShell = ControlPlaneShell(shell: shell, core: controlPlane)
+            shell.controlPlane = controlPlaneShell
             do throws(SystemError) {
-                try homeShell.start(now: now)
+                try controlPlaneShell.start(now: now)
             } catch {
-                throw .folderUnusable(path: context.folder.path, error)
+                throw .directoryUnusable(path: context.directory.path, error)
             }
         }
         return shell
     }
 
-    private func makeHome(_ listeners: Listeners, now: Moment) throws(StartError) -> HomeCore {
+    private func makeControlPlane(_ listeners: Listeners, now: Moment) throws(StartError)
+        -> ControlPlaneCore
+    {
         let configuration = context.configuration
-        var settings = HomeSettings(
+        var settings = ControlPlaneSettings(
             cluster: configuration.settings.cluster, labels: configuration.settings.labels,
             addresses: listeners.advertised(configuration.advertised))
-        settings.foundsAlone = configuration.foundsAlone
+        settings.bootstrapsAlone = configuration.bootstrapsAlone
         settings.mayHaveLostData = configuration.mayHaveLostData
-        settings.dataDirectory = context.folder.path
+        settings.dataDirectory = context.directory.path
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
         settings.replicaAddress = listeners.advertisedReplica
         settings.allowForElections(of: configuration.settings.electionMilliseconds)
         do throws(IdentityError) {
-            return try HomeCore(
-                settings: settings, identity: context.folder.identity,
+            return try ControlPlaneCore(
+                settings: settings, identity: context.directory.identity,
                 newNodeID: NodeID(max(SystemRandom.number(), 1)),
                 processSeed: context.processID, seed: SystemRandom.number(),
-                sealer: GossipSealer(secrets: context.secrets), now: now)
+                cipher: GossipCipher(secrets: context.secrets), now: now)
         } catch {
-            let path = context.folder.path
+            let path = context.directory.path
             switch error {
-            case .damaged: throw .corrupt(path: path, "\(error)")
+            case .corrupt: throw .corrupt(path: path, "\(error)")
             case .newerVersion: throw .newerFormat(path: path, "\(error)")
             case .otherCluster: throw .identity(path: path, "\(error)")
             }
@@ -158,7 +160,7 @@ struct LoopThread: Sendable {
         var settings = LoopSettings(
             nodeID: nodeID, configuration.settings, loopCount: context.loopCount)
         settings.loopIndex = index
-        settings.isDataCopied = context.dataFolder?.probation.isCopy ?? false
+        settings.isDataCopied = context.dataDirectory?.probation.isCopy ?? false
         settings.raft.promiseLimitMilliseconds = configuration.promiseLimitMilliseconds
         settings.descriptorCount = context.descriptorCount
         settings.userPatienceMilliseconds = 2000
@@ -175,25 +177,25 @@ struct LoopThread: Sendable {
         return settings
     }
 
-    private func makeCore(_ nodeID: NodeID, _ journal: JournalFolder, now: Moment)
+    private func makeCore(_ nodeID: NodeID, _ wal: WALDirectory, now: Moment)
         throws(StartError) -> LoopCore
     {
         let settings = makeSettings(nodeID)
-        let path = context.folder.journalPath(index)
-        let disk = MeteredDisk(folder: journal, meter: context.recoveryMeter)
-        let recovery: Journal.Recovery
-        do throws(JournalError) {
-            recovery = try Journal.recover(
-                from: disk, settings: settings.journal,
-                mustHaveHead: context.folder.identity != nil, deferral: .ofShards,
+        let path = context.directory.walPath(index)
+        let disk = MeteredDisk(directory: wal, meter: context.recoveryMeter)
+        let recovery: WriteAheadLog.Recovery
+        do throws(WALError) {
+            recovery = try WriteAheadLog.recover(
+                from: disk, settings: settings.wal,
+                mustHaveHead: context.directory.identity != nil, deferral: .ofShards,
                 bootID: context.bootID,
                 seed: SystemRandom.number(), now: now)
         } catch {
             switch error {
             case .newerFormat: throw .newerFormat(path: path, "\(error)")
             case .unreadable(let failure):
-                throw .folderUnusable(
-                    path: context.folder.path,
+                throw .directoryUnusable(
+                    path: context.directory.path,
                     SystemError(code: failure.code, operation: failure.operation))
             default: throw .corrupt(path: path, "\(error)")
             }

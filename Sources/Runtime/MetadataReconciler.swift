@@ -10,7 +10,7 @@ import Topology
 /// change is proposed, and leaves it after its removal has committed. At most one change is in flight, and each is idempotent.
 struct MetadataReconciler {
     enum Action {
-        case propose(DirectoryWish)
+        case propose(MetadataRequest)
         case admitClients
         case fail(String)
     }
@@ -18,7 +18,7 @@ struct MetadataReconciler {
     private enum Step {
         /// Each with the value that applies while the metadata has none.
         case parameters([(wanted: ParameterValue, fallback: String)])
-        case user(UserWish.Kind)
+        case user(UserRequest.Kind)
         case password([UInt8])
         /// The default user is no longer declared. It falls back to this node's password, if there is one.
         case defaultUser(password: [UInt8]?)
@@ -94,19 +94,19 @@ struct MetadataReconciler {
     }
 
     /// Returns `nil` while it waits.
-    mutating func next(in metadata: DirectoryState, as node: NodeID) -> Action? {
+    mutating func next(in metadata: ClusterMetadata, as node: NodeID) -> Action? {
         if case .failed(let reason) = state { return .fail(reason) }
         guard state == .idle, metadata.isFormed, metadata.nodes[node] != nil else { return nil }
         while let step = steps.first {
-            if let wish = Self.change(for: step, in: metadata, as: node) {
-                let level = Self.level(for: wish)
-                guard metadata.level >= level else {
+            if let request = Self.change(for: step, in: metadata, as: node) {
+                let featureVersion = Self.featureVersion(for: request)
+                guard metadata.featureVersion >= featureVersion else {
                     obstacle =
-                        "clients wait, because the Redis directives need feature version \(level)"
+                        "clients wait, because the Redis directives need feature version \(featureVersion)"
                     return nil
                 }
                 state = .proposing
-                return .propose(wish)
+                return .propose(request)
             }
             steps.removeFirst()
         }
@@ -131,8 +131,8 @@ struct MetadataReconciler {
     }
 
     /// Returns `nil` if the metadata matches already, so that an unchanged node can restart on a full disk.
-    private static func change(for step: Step, in metadata: DirectoryState, as node: NodeID)
-        -> DirectoryWish?
+    private static func change(for step: Step, in metadata: ClusterMetadata, as node: NodeID)
+        -> MetadataRequest?
     {
         switch step {
         case .parameters(let values):
@@ -164,22 +164,23 @@ struct MetadataReconciler {
                 .parameters([$0])
             }
         case .user(let kind):
-            let wish = UserWish(kind: kind, setting: nil)
-            let edits = try? wish.edits(of: metadata)
+            let request = UserRequest(kind: kind, setting: nil)
+            let edits = try? request.edits(of: metadata)
             return edits?.allSatisfy { $0.rules == metadata.users[$0.name]?.rules } == true
-                ? nil : .users(wish)
+                ? nil : .users(request)
         }
     }
 
     /// The feature version that `CONFIG SET` and `ACL SETUSER` require for the same change.
-    private static func level(for wish: DirectoryWish) -> UInt16 {
-        guard case .parameters(let values) = wish else { return ApplyLevel.users }
-        let levels = [
-            ParameterTable.minReplicasKey: ApplyLevel.clusterWideControls,
-            "script-work-limit": ApplyLevel.longCommands, "maxmemory-policy": ApplyLevel.eviction,
-            "maxmemory-databases": ApplyLevel.eviction,
+    private static func featureVersion(for request: MetadataRequest) -> UInt16 {
+        guard case .parameters(let values) = request else { return FeatureVersion.users }
+        let featureVersions = [
+            ParameterTable.minReplicasKey: FeatureVersion.clusterWideControls,
+            "script-work-limit": FeatureVersion.longCommands,
+            "maxmemory-policy": FeatureVersion.eviction,
+            "maxmemory-databases": FeatureVersion.eviction,
         ]
-        return values.compactMap { levels[$0.name] }.max() ?? ApplyLevel.negotiated
+        return values.compactMap { featureVersions[$0.name] }.max() ?? FeatureVersion.negotiated
     }
 
     private static func write(_ entries: [String], to path: String) throws(SystemError) {

@@ -26,19 +26,19 @@ package struct NodeConfiguration: Sendable {
             $1("this node has no files")
         }
     /// Writes the file for a `SYNC`, on a thread of its own. Returns why it failed, or `nil`.
-    package var exportRDB: @Sendable (RDBRequest, RDBChannel) -> String? = { _, _ in
+    package var exportRDB: @Sendable (RDBRequest, RDBBridge) -> String? = { _, _ in
         "this node has no exporter"
     }
     package var rdbLocation: RDBLocation?
     /// Writes the file at ``rdbLocation``, on a thread of its own. The version is the parameter `redis-version`, if it has been set.
-    package var saveRDB: @Sendable (NodeID, _ redisVersion: String?, RDBChannel) -> RDBSaveOutcome =
+    package var saveRDB: @Sendable (NodeID, _ redisVersion: String?, RDBBridge) -> RDBSaveOutcome =
         { _, _, _ in
             .failed("this node has no exporter")
         }
     /// Stored in the cluster metadata before the first client is served.
     package var declared = DeclaredMetadata()
     /// Whether a new node without seeds becomes a cluster of its own.
-    package var foundsAlone = true
+    package var bootstrapsAlone = true
     /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
     package var mayHaveLostData = false
     /// See ``RaftSettings/promiseLimitMilliseconds``.

@@ -12,29 +12,29 @@ package final class NodeRuntime: Sendable {
     package let listeners: BoundAddresses
 
     private let state: RunState
-    private let folder: DataFolder
+    private let directory: DataDirectory
     private let archive: Archive?
     private let mailboxes: [Mailbox<ShellMail>]
     private let threads: [WorkerThread]
 
     private init(
-        ready: Startup.Ready, listeners: BoundAddresses, state: RunState, folder: DataFolder,
+        ready: Startup.Ready, listeners: BoundAddresses, state: RunState, directory: DataDirectory,
         archive: Archive?, mailboxes: [Mailbox<ShellMail>], threads: [WorkerThread]
     ) {
         nodeID = ready.nodeID
         self.listeners = listeners
         self.state = state
-        self.folder = folder
+        self.directory = directory
         self.archive = archive
         self.mailboxes = mailboxes
         self.threads = threads
     }
 
-    /// Opens the data folder and the listeners, recovers the journals and starts the loops.
+    /// Opens the data directory and the listeners, recovers the WALs and starts the loops.
     ///
     /// - Parameters:
     ///   - configuration: Of the node.
-    ///   - whileRecovering: Called on this thread every 0.4 s while the journals are read; never in a faster start.
+    ///   - whileRecovering: Called on this thread every 0.4 s while the WALs are read; never in a faster start.
     /// - Returns: The node, which serves until ``run()`` returns.
     /// - Throws: ``StartError``; everything that was opened is closed again.
     package static func start(
@@ -44,29 +44,29 @@ package final class NodeRuntime: Sendable {
     {
         SignalWatcher.ignoreBrokenPipes()
         Heap.keepFreedMemory()
-        // If this fails, nothing was created. It is done again below, as an old folder may have more loops.
+        // If this fails, nothing was created. It is done again below, as an old directory may have more loops.
         _ = try allowDescriptors(configuration, loopCount: configuration.settings.loopCount)
-        let folder = try DataFolder(
+        let directory = try DataDirectory(
             path: configuration.settings.dataDirectory,
-            journalCount: configuration.settings.loopCount)
-        if folder.journalCount == 1 || Heap.isAddressSpaceLimited { Heap.shareOneHeap() }
-        if folder.journalCount != configuration.settings.loopCount {
+            walCount: configuration.settings.loopCount)
+        if directory.walCount == 1 || Heap.isAddressSpaceLimited { Heap.shareOneHeap() }
+        if directory.walCount != configuration.settings.loopCount {
             configuration.log(
                 .warning,
-                "the data directory was created with loops = \(folder.journalCount), so the node runs as many event "
+                "the data directory was created with loops = \(directory.walCount), so the node runs as many event "
                     + "loops; loops = \(configuration.settings.loopCount) applies only to new data directories"
             )
         }
-        if folder.journalCount == 1, configuration.settings.loopPortStep > 0 {
+        if directory.walCount == 1, configuration.settings.loopPortStep > 0 {
             configuration.log(
                 .warning, "listen.loop-step has no effect with one event loop")
         }
-        let promise = PromiseFile(directory: folder.path).renew(
+        let promise = PromiseFile(directory: directory.path).renew(
             milliseconds: configuration.settings.electionMilliseconds
         ) { [log = configuration.log] in log(.warning, $0) }
         var configuration = configuration
         configuration.promiseLimitMilliseconds = promise
-        limitMemory(&configuration, loopCount: folder.journalCount)
+        limitMemory(&configuration, loopCount: directory.walCount)
         let secrets = configuration.credentials.secrets
         let bootID: UInt64
         do throws(SystemError) {
@@ -75,15 +75,16 @@ package final class NodeRuntime: Sendable {
             throw .system(error)
         }
         let context = LoopContext(
-            configuration: configuration, dataFolder: folder, state: RunState(),
+            configuration: configuration, dataDirectory: directory, state: RunState(),
             secrets: (secrets.isEmpty ? [SystemRandom.bytes(32)] : secrets).map(ClusterSecret.init),
             bootID: bootID,
-            processID: SystemRandom.number(), crashRecorder: crashRecorder(configuration, folder),
-            descriptorCount: try allowDescriptors(configuration, loopCount: folder.journalCount),
+            processID: SystemRandom.number(),
+            crashRecorder: crashRecorder(configuration, directory),
+            descriptorCount: try allowDescriptors(configuration, loopCount: directory.walCount),
             shortage: DescriptorShortage(log: configuration.log),
-            archive: Archive(configuration, folder))
+            archive: Archive(configuration, directory))
         return try start(context) {
-            if let status = context.recoveryMeter.sample(folder) { whileRecovering(status) }
+            if let status = context.recoveryMeter.sample(directory) { whileRecovering(status) }
         }
     }
 
@@ -128,11 +129,11 @@ package final class NodeRuntime: Sendable {
     /// Opens the file of crash marks. A node without it works, but can't recognise an entry that crashes
     /// it.
     private static func crashRecorder(
-        _ configuration: NodeConfiguration, _ folder: DataFolder
+        _ configuration: NodeConfiguration, _ directory: DataDirectory
     ) -> CrashRecorder? {
         do throws(SystemError) {
             return try CrashRecorder(
-                folder.path + "/" + CrashMark.fileName,
+                directory.path + "/" + CrashMark.fileName,
                 version: crc32c(Array(configuration.serverVersion.utf8).span))
         } catch {
             configuration.log(.warning, "crashes can't be recorded: \(error)")
@@ -163,7 +164,8 @@ package final class NodeRuntime: Sendable {
             do throws(SystemError) { try context.archive?.start() } catch { throw .system(error) }
             startup.decide(mailboxes)
             return NodeRuntime(
-                ready: first, listeners: listeners, state: context.state, folder: context.folder,
+                ready: first, listeners: listeners, state: context.state,
+                directory: context.directory,
                 archive: context.archive, mailboxes: mailboxes, threads: threads)
         } catch {
             startup.decide(nil)
@@ -195,7 +197,7 @@ package final class NodeRuntime: Sendable {
         for thread in threads { thread.join() }
         archive?.finish()
         // Each loop has joined its disk threads.
-        folder.unlock()
+        directory.unlock()
         return state.exitReason ?? .requested
     }
 
@@ -239,11 +241,11 @@ package final class NodeRuntime: Sendable {
         for mailbox in mailboxes { mailbox.post(.credentials(credentials)) }
     }
 
-    /// The data folder was measured: the node tells the others how much room it has.
-    package func measured(_ folder: FolderMeasures) {
-        var folder = folder
-        folder.recoveryWindow = recoveryWindow
-        mailboxes[0].post(.folder(folder))
+    /// The data directory was measured: the node tells the others how much room it has.
+    package func measured(_ directory: DirectoryMeasures) {
+        var directory = directory
+        directory.recoveryWindow = recoveryWindow
+        mailboxes[0].post(.directory(directory))
     }
 
     /// Calls `reply` on one of the node's threads with what each of its loops counts; never when the node
@@ -258,14 +260,14 @@ package final class NodeRuntime: Sendable {
         mailboxes[0].post(.proxyCounts(reply))
     }
 
-    /// Sends an operator's request to the leader of the directory.
+    /// Sends an operator's request to the leader of the metadata group.
     ///
     /// - Parameters:
-    ///   - wish: What the cluster should do.
+    ///   - request: What the cluster should do.
     ///   - reply: Called on one of the node's threads with the reason if the request is refused, or with
     ///     `nil` when it was sent on; never when the node has ended.
-    package func request(_ wish: ClusterWish, _ reply: @escaping @Sendable (String?) -> Void) {
-        mailboxes[0].post(.request(wish, reply))
+    package func request(_ request: AdminRequest, _ reply: @escaping @Sendable (String?) -> Void) {
+        mailboxes[0].post(.request(request, reply))
     }
 }
 
@@ -280,7 +282,7 @@ package struct BoundAddresses: Equatable, Sendable {
 
 /// Why a node that ran has ended.
 package enum ExitReason: Equatable, Sendable {
-    /// It was asked to by this signal, and left its journals cleanly closed.
+    /// It was asked to by this signal, and left its WALs cleanly closed.
     case signal(Int32)
     /// It was asked to by ``NodeRuntime/requestStop()``, likewise.
     case requested

@@ -21,7 +21,7 @@ final class OutgoingLink {
     var peer: PeerLink
     let kind: LinkKind
     /// The highest that both ends can apply, by the last handshake.
-    private(set) var applyLevel = ApplyLevel.first
+    private(set) var featureVersion = FeatureVersion.first
 
     /// Whether the shell is to hear when all frames have left.
     private var mustTellWhenSent = false
@@ -33,7 +33,7 @@ final class OutgoingLink {
     private var handshake: LinkHandshake?
     private var queue = SendQueue()
     /// Only a proxy receives frames over a link that it has dialed.
-    private var decoder = FrameDecoder(isSealed: true)
+    private var decoder = FrameDecoder(isEncrypted: true)
     /// A name with several addresses is tried at each in turn, starting with the last one that worked.
     private var attemptCount = 0
     private var backoffMilliseconds = LinkLimits.backoffMilliseconds
@@ -205,21 +205,22 @@ final class OutgoingLink {
             let agreement = try handshake?.receive(bytes, into: &output)
             _ = connection.send(output.span)
             guard let agreement else { return }
-            applyLevel = agreement.applyLevel
+            featureVersion = agreement.featureVersion
         } catch {
             _ = connection.send(output.span)
             fail("\(error)", in: error, now: SystemClock.now().boot)
             switch error {
             case .turnedAway(.oldCopy): shell.mailboxes[0].post(.refused(by: peer.node))
-            case .noCommonApplyLevel(let ours, let theirs) where theirs.upperBound < ours.lowerBound:
-                shell.mailboxes[0].post(.outdated(peer.node, applyLevel: theirs.upperBound))
+            case .noCommonFeatureVersion(let ours, let theirs)
+            where theirs.upperBound < ours.lowerBound:
+                shell.mailboxes[0].post(.outdated(peer.node, featureVersion: theirs.upperBound))
             default: break
             }
             return
         }
         let remainder = handshake?.remainder ?? []
-        queue = SendQueue(seal: handshake?.makeSeal())
-        decoder = FrameDecoder(isSealed: true)
+        queue = SendQueue(cipher: handshake?.makeCipher())
+        decoder = FrameDecoder(isEncrypted: true)
         handshake = nil
         state = .up(connection)
         backoffMilliseconds = LinkLimits.backoffMilliseconds
@@ -232,10 +233,10 @@ final class OutgoingLink {
     /// Nothing else comes this way once the link is up, except for a proxy's frames.
     private func takeProofs(_ bytes: Span<UInt8>) {
         let now = SystemClock.now().boot
-        guard let seal = queue.seal else { return fail("unexpected bytes", now: now) }
+        guard let cipher = queue.cipher else { return fail("unexpected bytes", now: now) }
         var frames: [PeerFrame] = []
         do throws(FrameFailure) {
-            try seal.open(bytes) { plain throws(FrameFailure) in
+            try cipher.open(bytes) { plain throws(FrameFailure) in
                 guard shell.proxy != nil else { throw .badLength(plain.count) }
                 try decoder.receive(plain, into: &frames)
             }
@@ -246,13 +247,13 @@ final class OutgoingLink {
             for frame in frames { proxy.received(frame, over: self) }
             return
         }
-        if !seal.isProven(by: shell.secrets) { fail(LinkLimits.noCommonSecret, now: now) }
+        if !cipher.isProven(by: shell.secrets) { fail(LinkLimits.noCommonSecret, now: now) }
     }
 
     /// Shows the other end the node's secrets, or ends if that has none of them.
     func secretsChanged(haveLostOne: Bool, now: Instant) {
         guard isUp || handshake != nil else { return }
-        guard queue.seal?.isProven(by: shell.secrets) ?? !haveLostOne else {
+        guard queue.cipher?.isProven(by: shell.secrets) ?? !haveLostOne else {
             return fail(LinkLimits.noCommonSecret, now: now)
         }
         queue.prove(shell.secrets)

@@ -9,7 +9,7 @@ final class RDBSave {
     private unowned let shell: LoopShell
     private let timer: LoopTimer
     private(set) var session: ConnectionID?
-    private var channel: RDBChannel?
+    private var bridge: RDBBridge?
     private var reply: [UInt8] = []
 
     init(on shell: LoopShell, delayMilliseconds: Int) {
@@ -23,14 +23,14 @@ final class RDBSave {
         guard let session else { return }
         reply += shell.takeOutput(of: session)
         guard !reply.isEmpty, shell.core.owesNothing(session) else { return }
-        channel?.resume(with: exchange(&reply, with: []))
+        bridge?.resume(with: exchange(&reply, with: []))
     }
 
     /// Closes the session, which stops the exporter, and tells all event loops.
     func finish(_ outcome: RDBSaveOutcome) {
         guard shell.rdbSave === self else { return }
         shell.rdbSave = nil
-        channel.take()?.close()
+        bridge.take()?.close()
         timer.close()
         if let session { shell.core.clientClosed(session, now: shell.eventTime()) }
         if case .failed(let reason) = outcome {
@@ -48,18 +48,18 @@ final class RDBSave {
         let (id, version) = shell.core.openSaveSession(now: shell.eventTime())
         session = id
         do throws(SystemError) {
-            let channel = RDBChannel(try Mailbox(loop: shell.loop) { [self] in $0.forEach(handle) })
-            self.channel = channel
+            let bridge = RDBBridge(try Mailbox(loop: shell.loop) { [self] in $0.forEach(handle) })
+            self.bridge = bridge
             let (save, node) = (shell.context.configuration.saveRDB, shell.nodeID)
             try WorkerThread(name: "rdb-save", isInBackground: true) {
-                channel.end(save(node, version, channel))
+                bridge.end(save(node, version, bridge))
             }.detach()
         } catch {
             finish(.failed(error.description))
         }
     }
 
-    private func handle(_ step: RDBChannel.Step) {
+    private func handle(_ step: RDBBridge.Step) {
         guard let session else { return }
         switch step {
         case .ask(let bytes):

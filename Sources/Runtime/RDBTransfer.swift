@@ -27,7 +27,7 @@ final class RDBTransfer {
     private let request: RDBRequest
     private let timer: LoopTimer
     private let marker = (0..<20).map { _ in UInt8.random(in: 0...255) }.hexadecimalDigits
-    private var channel: RDBChannel?
+    private var bridge: RDBBridge?
     private var state = State.exporter
     private var reply: [UInt8] = []
     private var output: [UInt8] = []
@@ -57,11 +57,11 @@ final class RDBTransfer {
                 .end(failure: "this node is already sending \(Self.concurrencyLimit) RDB files"))
         }
         do throws(SystemError) {
-            let channel = RDBChannel(try Mailbox(loop: shell.loop) { [self] in $0.forEach(handle) })
-            self.channel = channel
+            let bridge = RDBBridge(try Mailbox(loop: shell.loop) { [self] in $0.forEach(handle) })
+            self.bridge = bridge
             let (export, request) = (shell.context.configuration.exportRDB, request)
             try WorkerThread(name: "rdb-export", isInBackground: true) {
-                withExtendedLifetime(place) { channel.end(failure: export(request, channel)) }
+                withExtendedLifetime(place) { bridge.end(failure: export(request, bridge)) }
             }.detach()
         } catch {
             handle(.end(failure: error.description))
@@ -74,13 +74,13 @@ final class RDBTransfer {
         reply += shell.takeOutput(of: client.id)
         guard case .reply = state, !reply.isEmpty, shell.core.owesNothing(client.id) else { return }
         state = .exporter
-        channel?.resume(with: exchange(&reply, with: []))
+        bridge?.resume(with: exchange(&reply, with: []))
     }
 
     /// Closes the socket and the session, and stops the exporter.
     func close(failure: String?) {
         guard shell.rdbTransfers.removeValue(forKey: client.id) != nil else { return }
-        channel.take()?.close()
+        bridge.take()?.close()
         timer.close()
         client.connection.close()
         shell.needsEndOfTurn = true
@@ -92,7 +92,7 @@ final class RDBTransfer {
         }
     }
 
-    private func handle(_ step: RDBChannel.Step) {
+    private func handle(_ step: RDBBridge.Step) {
         stalledSeconds = 0
         switch step {
         case .ask(let bytes):
@@ -131,7 +131,7 @@ final class RDBTransfer {
         case .exporter, .reply: break
         case .socket:
             state = .exporter
-            channel?.resume(with: [])
+            bridge?.resume(with: [])
         case .end(let failure): close(failure: failure)
         }
     }

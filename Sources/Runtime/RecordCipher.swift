@@ -15,13 +15,13 @@ import Primitives
     private var key: [UInt8]
     private var nonce = [UInt8](repeating: 0, count: Crypto.nonceByteCount)
     private var recordCount: UInt64 = 0
-    /// What the present key has sealed. A short record counts as 4 KiB.
+    /// What the present key has encrypted. A short record counts as 4 KiB.
     private var byteCount = 0
     private let keyByteLimit: Int
 
-    init(key: [UInt8], seals: Bool, keyByteLimit: Int) {
+    init(key: [UInt8], encrypts: Bool, keyByteLimit: Int) {
         (self.key, self.keyByteLimit) = (key, keyByteLimit)
-        unsafe initialize = seals ? gcm.beginEncryption : gcm.beginDecryption
+        unsafe initialize = encrypts ? gcm.beginEncryption : gcm.beginDecryption
         unsafe context = gcm.newContext(gcm.providerContext)
         precondition(unsafe context != nil, "no memory for AES-256-GCM")
         let name = unsafe UnsafeRawPointer(("tag" as StaticString).utf8Start)
@@ -52,7 +52,7 @@ import Primitives
         byteCount += max(count, 4096)
     }
 
-    /// Appends the next part of the record, sealed or opened. What is opened may be forged until ``isGenuine(tag:)``.
+    /// Appends the next part of the record, encrypted or opened. What is opened may be forged until ``isGenuine(tag:)``.
     func convert(_ bytes: Span<UInt8>, into output: inout [UInt8]) {
         output.append(addingCapacity: bytes.count) { room in
             unsafe room.withUnsafeMutableBufferPointer { room, count in
@@ -66,7 +66,7 @@ import Primitives
         }
     }
 
-    /// Ends a record that is sealed.
+    /// Ends a record that is encrypted.
     func appendTag(to output: inout [UInt8]) {
         output.append(addingCapacity: Crypto.tagByteCount) { room in
             unsafe room.withUnsafeMutableBufferPointer { room, count in

@@ -26,8 +26,8 @@ final class RecoveryMeter: @unchecked Sendable {
     }
 
     /// Takes a periodic sample; `nil` until the node's listeners are open and its identity is known.
-    func sample(_ folder: DataFolder) -> RecoveryStatus? {
-        let total = lock.withLock { totalByteCount } ?? Self.byteCount(of: folder)
+    func sample(_ directory: DataDirectory) -> RecoveryStatus? {
+        let total = lock.withLock { totalByteCount } ?? Self.byteCount(of: directory)
         let now = SystemClock.now().boot
         return lock.withLock {
             totalByteCount = total
@@ -42,11 +42,11 @@ final class RecoveryMeter: @unchecked Sendable {
     }
 
     /// The size of all segments and snapshots. Errors are left for recovery to report.
-    private static func byteCount(of folder: DataFolder) -> Int {
+    private static func byteCount(of directory: DataDirectory) -> Int {
         var total = 0
-        for path in (0..<folder.journalCount).map(folder.journalPath) {
+        for path in (0..<directory.walCount).map(directory.walPath) {
             for name in (try? FileSystem.names(in: path)) ?? [] {
-                switch JournalFile(name: name) {
+                switch WALFile(name: name) {
                 case .segment, .snapshot:
                     total += (try? File(path + "/" + name, O_RDONLY).byteCount()) ?? 0
                 default: break

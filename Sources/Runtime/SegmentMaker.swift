@@ -6,7 +6,7 @@ import Journal
 package enum SegmentZeros: Sendable {
     /// They are written, so that a sync has nothing to note but the bytes themselves.
     case written
-    /// Blocks are reserved, which read as zeros. That halves the writes of a journal that syncs only once a
+    /// Blocks are reserved, which read as zeros. That halves the writes of a WAL that syncs only once a
     /// second. Where the file system can't do it, zeros are written.
     case setAside
 }
@@ -18,7 +18,7 @@ package enum SegmentZeros: Sendable {
 final class SegmentMaker {
     private let thread: WorkerThread
 
-    /// Begins to make the segment in the folder at `path`. `completed` is called on the thread.
+    /// Begins to make the segment in the directory at `path`. `completed` is called on the thread.
     init(
         number: UInt64, byteCount: Int, zeros: SegmentZeros, path: String,
         completed: @escaping @Sendable (SystemError?) -> Void
@@ -48,7 +48,7 @@ final class SegmentMaker {
             }
             try write(byteCount, zeros: zeros, to: temporary)
             try FileSystem.renameDurably(
-                temporary, to: path + "/" + JournalFile.segment(number).name)
+                temporary, to: path + "/" + WALFile.segment(number).name)
         } catch {
             // On a full disk, the unfinished file would take room from others.
             _ = try? FileSystem.remove(temporary)

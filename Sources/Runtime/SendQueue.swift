@@ -11,17 +11,17 @@ struct SendQueue {
     private var sentByteCount = 0
     private var plainByteCount = 0
     /// `nil` on a link to an earlier release.
-    let seal: LinkSeal?
-    /// Records that the socket has not taken yet, from ``sealedStart`` on.
-    private var sealed: [UInt8] = []
-    private var sealedStart = 0
+    let cipher: LinkCipher?
+    /// Records that the socket has not taken yet, from ``encryptedStart`` on.
+    private var encrypted: [UInt8] = []
+    private var encryptedStart = 0
 
-    init(seal: LinkSeal? = nil) { self.seal = seal }
+    init(cipher: LinkCipher? = nil) { self.cipher = cipher }
 
-    var byteCount: Int { plainByteCount + sealed.count - sealedStart }
+    var byteCount: Int { plainByteCount + encrypted.count - encryptedStart }
 
     /// Shows the other end which secrets this one has.
-    mutating func prove(_ secrets: [ClusterSecret]) { seal?.prove(secrets, into: &sealed) }
+    mutating func prove(_ secrets: [ClusterSecret]) { cipher?.prove(secrets, into: &encrypted) }
 
     mutating func append(_ frame: PeerFrame) {
         let isLong = frame.body.count > Self.longByteCount
@@ -32,9 +32,9 @@ struct SendQueue {
         let before = pieces[last].count
         if isLong {
             FrameCoding.append(
-                headerOf: frame, isSealed: seal != nil, then: Span(), to: &pieces[last])
+                headerOf: frame, isEncrypted: cipher != nil, then: Span(), to: &pieces[last])
         } else {
-            FrameCoding.append(frame, isSealed: seal != nil, to: &pieces[last])
+            FrameCoding.append(frame, isEncrypted: cipher != nil, to: &pieces[last])
         }
         plainByteCount += pieces[last].count - before
         guard isLong else { return }
@@ -44,7 +44,7 @@ struct SendQueue {
 
     /// Sends as much as the socket takes.
     mutating func flush(to connection: TCPConnection) {
-        while sendSealed(to: connection), plainByteCount > 0 {
+        while sendEncrypted(to: connection), plainByteCount > 0 {
             let (offered, taken) = handOnFirst(to: connection)
             sentByteCount += taken
             plainByteCount -= taken
@@ -60,23 +60,23 @@ struct SendQueue {
         }
     }
 
-    /// Seals or sends the next bytes of the first piece.
+    /// Encrypts or sends the next bytes of the first piece.
     private mutating func handOnFirst(to connection: TCPConnection) -> (offered: Int, taken: Int) {
         let piece = pieces[0]
         let rest = piece.span.extracting(sentByteCount...)
-        guard let seal else { return (rest.count, connection.send(rest)) }
+        guard let cipher else { return (rest.count, connection.send(rest)) }
         let part = rest.extracting(first: Self.longByteCount)
-        seal.seal(part, into: &sealed)
+        cipher.encrypt(part, into: &encrypted)
         return (part.count, part.count)
     }
 
     /// - Returns: Whether no record is left.
-    private mutating func sendSealed(to connection: TCPConnection) -> Bool {
-        if sealed.isEmpty { return true }
-        sealedStart += Self.send(sealed, from: sealedStart, to: connection)
-        guard sealedStart == sealed.count else { return false }
-        sealed.removeAll(keepingCapacity: true)
-        sealedStart = 0
+    private mutating func sendEncrypted(to connection: TCPConnection) -> Bool {
+        if encrypted.isEmpty { return true }
+        encryptedStart += Self.send(encrypted, from: encryptedStart, to: connection)
+        guard encryptedStart == encrypted.count else { return false }
+        encrypted.removeAll(keepingCapacity: true)
+        encryptedStart = 0
         return true
     }
 

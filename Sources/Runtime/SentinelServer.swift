@@ -90,7 +90,7 @@ final class SentinelServer {
     /// Closes or reopens the port, publishes events, and continues the requests that wait.
     func tick() {
         guard let address, let shell = owner?.shell else { return }
-        if shell.home?.isCutOff == true { return refuseClients() }
+        if shell.controlPlane?.isCutOff == true { return refuseClients() }
         do throws(StartError) {
             if listener == nil { try listen(on: address, shell.loop) }
         } catch {
@@ -111,9 +111,9 @@ final class SentinelServer {
     }
 
     private func serve(_ ids: [Int]) {
-        guard let shell = owner?.shell, let home = shell.home else { return }
+        guard let shell = owner?.shell, let controlPlane = shell.controlPlane else { return }
         let now = shell.eventTime().boot
-        let view = home.sentinelView(now: now)
+        let view = controlPlane.sentinelView(now: now)
         let news = events.indices.flatMap { events[$0].follow(view) }
         for id in news.isEmpty ? ids : Array(clients.keys) {
             guard let client = clients[id] else { continue }
@@ -124,7 +124,7 @@ final class SentinelServer {
                 shell.core.noteDenial(denial, ofSentinelClient: client.remote)
             }
             if let epoch = client.session.failoverEpoch, !client.session.isClosing {
-                home.failOver(after: epoch, now: now)
+                controlPlane.failOver(after: epoch, now: now)
             }
         }
     }

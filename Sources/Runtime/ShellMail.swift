@@ -16,8 +16,8 @@ enum ShellMail: Sendable {
     /// A connection that another loop has served until now.
     indirect case migratedClient(DetachedConnection, MigratingClient, ConnectionPlaces.Place)
     indirect case migratedLink(DetachedConnection, LinkHandshake, LinkAgreement)
-    /// To loop 0: a frame for the home core, which came over another loop's link.
-    case homeFrame(from: NodeID, [UInt8])
+    /// To loop 0: a frame for the control plane, which came over another loop's link.
+    case controlPlaneFrame(from: NodeID, [UInt8])
     /// Keep links to exactly these nodes, and show them these starts of this node's process.
     case links([PeerLink], StartHistory)
     /// To loop 0: may another node's link, which the loop numbered so, carry frames?
@@ -26,10 +26,10 @@ enum ShellMail: Sendable {
     case linkDecided(NodeID, ProcessStart, link: Int, Admission)
     /// To loop 0: a link that was admitted has ended.
     case linkEnded(NodeID, ProcessStart)
-    /// To loop 0: the node refuses this one, as if on an old copy of its data folder.
+    /// To loop 0: the node refuses this one, as if on an old copy of its data directory.
     case refused(by: NodeID)
-    /// To loop 0: the node runs a release that is too old for the cluster: it knows nothing above this level.
-    case outdated(NodeID, applyLevel: UInt16)
+    /// To loop 0: the node runs a release that is too old for the cluster: it knows nothing above this feature version.
+    case outdated(NodeID, featureVersion: UInt16)
     /// Close what the node has connected to this loop.
     case disconnect(NodeID)
     case proxyLink(ProxyRouter.Mail, ProxyRoute)
@@ -52,8 +52,8 @@ enum ShellMail: Sendable {
     case status(@Sendable (ClusterStatus) -> Void)
     /// To loop 0: call this with what the nodes did lately, and with the time.
     case history(@Sendable (ActivityHistory, Instant) -> Void)
-    /// To loop 0: the data folder was measured.
-    case folder(FolderMeasures)
+    /// To loop 0: the data directory was measured.
+    case directory(DirectoryMeasures)
     /// Call this with what the loop counts.
     case metrics(@Sendable (LoopReport) -> Void)
     /// To loop 0: call this with the answers to the observer's earlier polls.
@@ -62,7 +62,7 @@ enum ShellMail: Sendable {
     /// To loop 0: send the polls, and call this with the answers if they are complete.
     indirect case inventory([InventoryPoll], @Sendable (InventoryPoll.Answers?) -> Void)
     /// To loop 0: send the request on. Call this with the reason if it is refused, else with `nil`.
-    case request(ClusterWish, @Sendable (String?) -> Void)
+    case request(AdminRequest, @Sendable (String?) -> Void)
     case credentials(NodeCredentials)
     /// The answer to a ``LoopEffect/changeTLS(ticket:_:)`` whose first parameter has this name.
     case tlsChanged(ticket: UInt64, String, failure: String?)

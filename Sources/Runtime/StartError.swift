@@ -3,10 +3,10 @@ package import Primitives
 
 /// Why a node doesn't start. Nothing was changed that a later start would miss.
 package enum StartError: Error, Equatable, Sendable {
-    /// Another process runs on the data folder; its id, if it could be read.
-    case folderInUse(path: String, process: Int32?)
-    /// The data folder can't be made, read or written.
-    case folderUnusable(path: String, SystemError)
+    /// Another process runs on the data directory; its id, if it could be read.
+    case directoryInUse(path: String, process: Int32?)
+    /// The data directory can't be made, read or written.
+    case directoryUnusable(path: String, SystemError)
     /// A listener can't be opened since the address is taken.
     case portTaken(listener: String, Address)
     /// A listener can't be opened for another reason.
@@ -15,11 +15,11 @@ package enum StartError: Error, Equatable, Sendable {
     case socketRefused(path: String, SystemError)
     /// The port of a loop would have this number, which is too high.
     case noSuchPort(Int)
-    /// A later version of Martlet has written the folder.
+    /// A later version of Martlet has written the directory.
     case newerFormat(path: String, String)
-    /// What the folder holds can't be trusted.
+    /// What the directory holds can't be trusted.
     case corrupt(path: String, String)
-    /// The folder belongs to something else than the configuration says.
+    /// The directory belongs to something else than the configuration says.
     case identity(path: String, String)
     /// The process may not have the file descriptors that a node needs for itself.
     case tooFewDescriptors(count: Int, needed: Int)
@@ -28,7 +28,7 @@ package enum StartError: Error, Equatable, Sendable {
 }
 
 extension StartError {
-    /// What to say of a folder that has lost what its node has promised.
+    /// What to say of a directory that has lost what its node has promised.
     static func lostPromises(_ what: String) -> String {
         "\(what), so this node's votes and log are lost; start the node with an empty data directory to "
             + "join as a new node"
@@ -38,10 +38,10 @@ extension StartError {
 extension StartError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .folderInUse(let path, let process):
+        case .directoryInUse(let path, let process):
             "the data directory \(path) is in use by "
                 + (process.map { "process \($0)" } ?? "another process")
-        case .folderUnusable(let path, let error):
+        case .directoryUnusable(let path, let error):
             "the data directory \(path) can't be used: \(error)"
         case .portTaken(let listener, let address):
             "the \(listener) listener can't use \(address): another process listens there"

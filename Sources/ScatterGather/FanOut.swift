@@ -186,7 +186,7 @@ package struct FanOut {
         guard case .afterShardSplit(let request, let plannedCount, let database) = retry else {
             return nil
         }
-        let count = services.cluster.directory.shards.count
+        let count = services.cluster.metadata.shards.count
         retry = .afterShardSplit(request, shardCount: count, in: database)
         return count == plannedCount ? nil : request
     }

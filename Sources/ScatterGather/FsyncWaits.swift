@@ -35,7 +35,7 @@ package struct FsyncWaits: Sendable {
     }
 
     private struct Wait {
-        let wish: FsyncWish
+        let options: FsyncOptions
         let startedAt: Instant
         var nextPollAt: Instant
         /// Whether the next poll needn't wait for a tick.
@@ -50,8 +50,8 @@ package struct FsyncWaits: Sendable {
         var loans: (home: GroupID, barrier: LoanBarrier)?
 
         var syncedCount: Int {
-            guard loans == nil else { return wish.certainCount }
-            return max(wish.certainCount, shards.values.map(\.syncedCount).min() ?? 0)
+            guard loans == nil else { return options.certainCount }
+            return max(options.certainCount, shards.values.map(\.syncedCount).min() ?? 0)
         }
 
         mutating func passBarrierIfPossible() {
@@ -74,10 +74,10 @@ package struct FsyncWaits: Sendable {
     package var isEmpty: Bool { waits.isEmpty }
 
     package mutating func begin(
-        _ wish: FsyncWish, number: UInt64, groups: [GroupID], afterLoansOf home: GroupID?,
+        _ options: FsyncOptions, number: UInt64, groups: [GroupID], afterLoansOf home: GroupID?,
         now: Instant
     ) {
-        var wait = Wait(wish: wish, startedAt: now, nextPollAt: now)
+        var wait = Wait(options: options, startedAt: now, nextPollAt: now)
         for group in groups { wait.shards[group] = Progress() }
         if let home {
             wait.shards[home] = Progress()
@@ -105,7 +105,7 @@ package struct FsyncWaits: Sendable {
         }
         wait.passBarrierIfPossible()
         waits[outcome.gather] = wait
-        return wait.syncedCount >= wait.wish.count
+        return wait.syncedCount >= wait.options.count
     }
 
     /// Asks the nodes whose replicas are still missing, less often as a wait ages.
@@ -135,7 +135,7 @@ package struct FsyncWaits: Sendable {
         wait.nextPollAt = now.advanced(milliseconds: pause)
         wait.isResumable = false
         for (group, progress) in due.shards where due.loans == nil || due.loans?.home == group {
-            guard let shard = services.cluster.directory.shards[group] else { continue }
+            guard let shard = services.cluster.metadata.shards[group] else { continue }
             for member in shard.replicas + shard.target {
                 if due.loans != nil, !wait.askedForLoans.contains(member.node),
                     queries.ask(.loans, of: member.node, for: number, now: now, using: &services)
@@ -154,7 +154,7 @@ package struct FsyncWaits: Sendable {
 
     package func timedOut(now: Instant) -> [UInt64] {
         waits.compactMap { number, wait in
-            let timeout = wait.wish.timeoutMilliseconds
+            let timeout = wait.options.timeoutMilliseconds
             return timeout > 0 && now.milliseconds(since: wait.startedAt) >= timeout ? number : nil
         }
     }

@@ -17,7 +17,7 @@ package struct InventoryPolls: Sendable {
     ) -> InventoryPoll.Answers? {
         if !polls.isEmpty { (round, pendingCount, answers) = (round + 1, 0, []) }
         for poll in polls {
-            let nodes = services.cluster.directory.nodes
+            let nodes = services.cluster.metadata.nodes
             let proxies = services.outbox.bulkLinks.keys.filter { nodes[$0] == nil }
             for peer in poll.peer.map({ [$0] }) ?? nodes.keys + proxies {
                 let isAsked = queries.ask(

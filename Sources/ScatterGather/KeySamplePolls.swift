@@ -16,7 +16,7 @@ package struct KeySamplePolls: Sendable {
         through queries: inout PeerQueries, now: Instant, using services: inout LoopServices
     ) -> KeySampleAnswers {
         if observer != self.observer { (self.observer, answers) = (observer, KeySampleAnswers()) }
-        let nodes = services.cluster.directory.nodes
+        let nodes = services.cluster.metadata.nodes
         let proxies = services.outbox.bulkLinks.keys.filter { nodes[$0] == nil }
         for peer in nodes.keys + proxies where poll != .nothing {
             let query = PeerQuery.keySamples(observer: observer, isLast: poll == .last)

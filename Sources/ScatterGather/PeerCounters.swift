@@ -19,7 +19,7 @@ package struct PeerCounters: Sendable {
     package mutating func requestBaselines(
         through queries: inout PeerQueries, now: Instant, using services: inout LoopServices
     ) {
-        for node in services.cluster.directory.nodes.keys
+        for node in services.cluster.metadata.nodes.keys
         where !ledger.hasBaseline(of: node)
             && rounds[Self.baselineRound]?.nodes.contains(node) != true
         {
@@ -39,9 +39,9 @@ package struct PeerCounters: Sendable {
     ) -> QueryResult? {
         precondition(gather != Self.baselineRound && rounds[gather] == nil, "gather \(gather)")
         var (withCalls, wantsTotal) = (true, true)
-        if case .report(let wish) = query { withCalls = wish.takesCalls }
+        if case .report(let options) = query { withCalls = options.takesCalls }
         if case .resetStatistics = query { (ledger, wantsTotal) = (CounterLedger(), false) }
-        let members = services.cluster.directory.nodes.keys
+        let members = services.cluster.metadata.nodes.keys
         ledger.retain(members)
         let asked = members.filter {
             ask($0, withCalls: withCalls, for: gather, &queries, now, &services)
@@ -78,7 +78,7 @@ package struct PeerCounters: Sendable {
         assert(services.settings.loopIndex == 0, "loop \(services.settings.loopIndex) has a ledger")
         guard node != services.settings.nodeID else { return false }
         var query = PeerQuery.counterSamples(withCalls: withCalls)
-        if !services.cluster.knows(query.level, node) {
+        if !services.cluster.knows(query.featureVersion, node) {
             query = .executionCounts(withCalls: withCalls)
         }
         return queries.ask(query, of: node, for: gather, now: now, using: &services)

@@ -101,7 +101,7 @@ package struct PeerQueries: Sendable {
 
     /// A node that ``scatter(_:for:now:using:)`` skips, because it is unreachable or of an older release.
     package static func skippedNode(_ services: borrowing LoopServices) -> NodeID? {
-        services.cluster.directory.nodes.keys.first { !canAsk($0, services) }
+        services.cluster.metadata.nodes.keys.first { !canAsk($0, services) }
     }
 
     /// Sends invalidations, whose answers belong to no client's query.
@@ -125,7 +125,7 @@ package struct PeerQueries: Sendable {
         guard asker.header.isToRelay, !query.isAboutStatistics else { return 0 }
         var count = 0
         for peer in services.outbox.bulkLinks.keys
-        where peer != asker.node && services.cluster.directory.nodes[peer] == nil {
+        where peer != asker.node && services.cluster.metadata.nodes[peer] == nil {
             if ask(query, of: peer, as: .relayed, for: gather, now: now, using: &services) {
                 count += 1
             }
@@ -138,7 +138,7 @@ package struct PeerQueries: Sendable {
         _ query: PeerQuery, of peer: NodeID, as role: Role = .direct,
         for gather: UInt64, now: Instant, using services: inout LoopServices
     ) -> Bool {
-        guard Self.canAsk(peer, services), services.cluster.knows(query.level, peer) else {
+        guard Self.canAsk(peer, services), services.cluster.knows(query.featureVersion, peer) else {
             return false
         }
         lastNumber += 1
@@ -205,7 +205,7 @@ package struct PeerQueries: Sendable {
         if peer == services.settings.nodeID { return true }
         guard services.outbox.bulkLinks[peer] != nil, !services.cluster.absentNodes.contains(peer)
         else { return false }
-        return services.cluster.knows(ApplyLevel.peerQueries, peer)
+        return services.cluster.knows(FeatureVersion.peerQueries, peer)
     }
 
     /// Each shard's leader, or all its replicas if the leader can't be asked.
@@ -213,7 +213,7 @@ package struct PeerQueries: Sendable {
         NodeID, Role
     > {
         var sources = SortedMap<NodeID, Role>()
-        for (group, shard) in services.cluster.directory.shards {
+        for (group, shard) in services.cluster.metadata.shards {
             guard let leader = services.cluster.leaders[group]?.leader, canAsk(leader, services)
             else {
                 for member in shard.replicas { sources[member.node] = .direct }
@@ -233,8 +233,8 @@ package struct PeerQueries: Sendable {
         NodeID, Role
     > {
         var sources = SortedMap<NodeID, Role>()
-        for node in services.cluster.directory.nodes.keys
-        where services.cluster.knows(ApplyLevel.statisticsQueries, node) {
+        for node in services.cluster.metadata.nodes.keys
+        where services.cluster.knows(FeatureVersion.statisticsQueries, node) {
             sources[node] = .direct
         }
         return sources

@@ -33,9 +33,9 @@ package enum PeerQuery: Sendable {
     /// What a client of the standalone port needs from peers; empty if its own node suffices. ``PeerCounters`` asks for counters.
     package static func parts(of query: NodeQuery, isProxy: Bool = false) -> [PeerQuery] {
         switch query {
-        case .report(let wish):
-            var parts: [PeerQuery] = wish.countsAllShards ? [.keyspace] : []
-            if isProxy, wish.takes("memory") { parts.append(.nodeMemory) }
+        case .report(let options):
+            var parts: [PeerQuery] = options.countsAllShards ? [.keyspace] : []
+            if isProxy, options.takes("memory") { parts.append(.nodeMemory) }
             return parts
         case .clientList(let filter): return [.clientList(filter)]
         case .killClients(let filter, _) where !filter.isTypeOnly: return [.killClients(filter)]
@@ -78,15 +78,15 @@ package enum PeerQuery: Sendable {
     }
 
     /// The feature version that a peer needs to decode it.
-    var level: UInt16 {
+    var featureVersion: UInt16 {
         switch self {
         case .pause, .monitorLines, .denials, .resetDenials, .tlsPolicy, .counterSamples,
             .nodeMemory:
-            ApplyLevel.clusterWideControls
-        case .executionCounts, .resetStatistics: ApplyLevel.statisticsQueries
-        case .keySamples, .inventory: ApplyLevel.keySamples
-        case .loans: ApplyLevel.spreadRules
-        default: ApplyLevel.peerQueries
+            FeatureVersion.clusterWideControls
+        case .executionCounts, .resetStatistics: FeatureVersion.statisticsQueries
+        case .keySamples, .inventory: FeatureVersion.keySamples
+        case .loans: FeatureVersion.spreadRules
+        default: FeatureVersion.peerQueries
         }
     }
 

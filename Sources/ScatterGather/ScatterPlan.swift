@@ -95,7 +95,8 @@ package struct ScatterPlan {
             try DatabaseCommands.checkFlushMode(request)
             let flush = [Array("FLUSHDB".utf8)] + words[1...]
             let keepsNames =
-                zero.isSharded && services.cluster.directory.level >= ApplyLevel.wholeStreamFlush
+                zero.isSharded
+                && services.cluster.metadata.featureVersion >= FeatureVersion.wholeStreamFlush
             var whole = command == .flushall ? Self.databases : []
             if zero.isSharded { whole.removeAll { $0.database == zero } }
             self.init(flush, at: whole, .allOK)
@@ -157,15 +158,15 @@ extension ClusterView {
     /// The last slot of each shard. A split gives that one away, so a request for it can't be done by a shard that has lost
     /// keys of which this loop knows nothing.
     package var shardSlots: [SlotID] {
-        directory.shards.keys.compactMap { group in
-            directory.slots(of: group).last.map { SlotID($0.upperBound) }
+        metadata.shards.keys.compactMap { group in
+            metadata.slots(of: group).last.map { SlotID($0.upperBound) }
         }
     }
 
     /// Flushes a numbered database on all shards. Its home shard accepts that at any slot but the database's own.
     package func flush(withPartitions database: DatabaseID) -> PartitionStep {
-        guard let own = database.slot, let home = directory.shard(of: own),
-            let slot = directory.slots(of: home).flatMap({ $0.suffix(2) }).last(where: {
+        guard let own = database.slot, let home = metadata.shard(of: own),
+            let slot = metadata.slots(of: home).flatMap({ $0.suffix(2) }).last(where: {
                 $0 != own.rawValue
             })
         else {
@@ -175,13 +176,13 @@ extension ClusterView {
                 ))
         }
         return PartitionFlush.begin(
-            home: SlotID(slot), after: shardSlots.filter { directory.shard(of: $0) != home })
+            home: SlotID(slot), after: shardSlots.filter { metadata.shard(of: $0) != home })
     }
 
     /// The range of slots around `slot` that its shard has.
     fileprivate func range(of slot: SlotID) -> ClosedRange<SlotID> {
-        guard let group = directory.shard(of: slot),
-            let range = directory.slots(of: group).first(where: { $0.contains(slot.rawValue) })
+        guard let group = metadata.shard(of: slot),
+            let range = metadata.slots(of: group).first(where: { $0.contains(slot.rawValue) })
         else { return slot...slot }
         return SlotID(range.lowerBound)...SlotID(range.upperBound)
     }

@@ -75,7 +75,7 @@ package struct SpreadSweep {
         case .measuring where error == nil:
             phase = .running
             var plan = ScatterPlan(
-                [], .spreadPage(hashSecret: services.cluster.directory.hashSecret))
+                [], .spreadPage(hashSecret: services.cluster.metadata.hashSecret))
             let counts = SpreadScan.counts(for: scanCount, sizes: replies.numbers)
             for (shard, count) in zip(shards, counts) {
                 // The last `COUNT` is the one in effect.

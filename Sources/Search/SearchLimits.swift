@@ -1,4 +1,4 @@
-/// The limits of indexes and queries. Writes are refused by them, so a change needs a new apply level.
+/// The limits of indexes and queries. Writes are refused by them, so a change needs a new feature version.
 package enum SearchLimits {
     /// Indexes and aliases in one database.
     package static let nameCount = 10_000

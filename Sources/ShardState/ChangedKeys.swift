@@ -1,7 +1,7 @@
 import Keyspace
 import Primitives
 
-/// The keys that writes have changed and somebody may wait for, by what stands for them in a ``WaiterQueue``; each once,
+/// The keys that writes have changed and somebody may wait for, by what stands for them in a ``BlockedClientQueue``; each once,
 /// in the order of their last changes.
 package struct ChangedKeys {
     package private(set) var hashes = SmallArray<UInt64>()
@@ -28,7 +28,7 @@ package struct ChangedKeys {
         changes.forEach { kind, key in
             // Nobody can be served because a key will end at another time.
             guard kind != .deadline else { return }
-            let hash = WaiterQueue.hash(of: key, in: database)
+            let hash = BlockedClientQueue.hash(of: key, in: database)
             if all.last != hash, mayWait(hash) { all.append(hash) }
         }
         hashes = all.count > 1 ? SmallArray(Self.distinct(all.reversed()).reversed()) : all

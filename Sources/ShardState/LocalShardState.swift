@@ -14,14 +14,14 @@ package final class LocalShardState {
     }
 
     /// Blocked reads, on the leader.
-    package var waitingReads: WaiterQueue {
+    package var waitingReads: BlockedClientQueue {
         @inline(__always) _read { yield storedWaitingReads }
         @inline(__always) _modify {
             defer { updateInterest() }
             yield &storedWaitingReads
         }
     }
-    private var storedWaitingReads = WaiterQueue()
+    private var storedWaitingReads = BlockedClientQueue()
     /// The loops that get messages and changes from this replica.
     package var audience: Audience {
         @inline(__always) _read { yield storedAudience }
@@ -37,7 +37,7 @@ package final class LocalShardState {
     package var recentChannels = RecentChannels()
     package var receipts = ReceiptLog()
     package var memory = ShardMemory()
-    package var pacing = LoanPacing()
+    package var pacing = OffloadPacing()
     package var nextAbortWarningAt = Instant.zero
     /// How much of a ``RequestInParts`` a due snapshot has last seen, and since when.
     package var seenParts = (byteCount: 0, since: Instant.zero)
@@ -73,9 +73,9 @@ package final class LocalShardState {
     package var backlogByteCount: Int { storedAudience.backlog.sealedByteCount }
 
     @inline(__always)
-    package func beginEntry(_ index: LogIndex, term: Term, level: UInt16, now: Instant) {
+    package func beginEntry(_ index: LogIndex, term: Term, featureVersion: UInt16, now: Instant) {
         storedAudience.backlog.beginEntry(index, term: term, now: now)
-        if !storedAudience.isResumable, level >= ApplyLevel.loggedMessages {
+        if !storedAudience.isResumable, featureVersion >= FeatureVersion.loggedMessages {
             storedAudience.makeResumable()
         }
     }

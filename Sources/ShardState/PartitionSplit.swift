@@ -10,7 +10,7 @@ struct PartitionSplit {
 
     /// Call it before `parent` gives any database away. The split of spread keys covers database 0's partitions.
     init(of parent: ReplicatedState) {
-        guard parent.level >= ApplyLevel.numberedStreams else { return }
+        guard parent.featureVersion >= FeatureVersion.numberedStreams else { return }
         for (number, database) in parent.numberedDatabases.enumerated()
         where database.keyspace.partitionCount > 0 && (number > 0 || !parent.spreadRules.isActive) {
             remaining.append((number, WholeSplit()))

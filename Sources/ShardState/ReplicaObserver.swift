@@ -67,11 +67,11 @@ extension StateMachine {
     }
 
     /// Whether a write or a read is blocked.
-    package var hasWaiters: Bool { @inline(__always) get { isAwaited } }
+    package var hasBlockedClients: Bool { @inline(__always) get { isAwaited } }
 
     package func mayWait(for key: UInt64) -> Bool { mayBeAwaited(key) }
 
-    /// Whoever has changed something while there were waiters takes the changes at once, or forgets them: others would take
+    /// Whoever has changed something while there were blocked clients takes the changes at once, or forgets them: others would take
     /// them for theirs.
     package func takeChanges(in database: DatabaseID) -> ChangedKeys {
         guard let number = database.number else { return takeChanges(of: &keyspace, in: database) }
@@ -186,7 +186,7 @@ extension ReplicatedState {
     // MARK: Blocked clients
 
     /// Runs a write that causes no notification, and keeps its changes if a client is blocked.
-    package func writeForWaiters(
+    package func writeForBlockedClients(
         _ body: WriteBody, _ request: borrowing Request, _ context: inout ExecutionContext,
         _ writer: inout ReplyWriter
     ) throws(CommandError) {
@@ -194,10 +194,10 @@ extension ReplicatedState {
     }
 
     @inline(__always)
-    fileprivate var isAwaited: Bool { !waiters.isEmpty || observer.interest.hasWaitingReads }
+    fileprivate var isAwaited: Bool { !blockedClients.isEmpty || observer.interest.hasWaitingReads }
 
     fileprivate func mayBeAwaited(_ key: UInt64) -> Bool {
-        waiters.mayWait(for: key) || observer.local?.waitingReads.mayWait(for: key) == true
+        blockedClients.mayWait(for: key) || observer.local?.waitingReads.mayWait(for: key) == true
     }
 
     fileprivate func takeChanges(of keyspace: inout Keyspace, in database: DatabaseID)
@@ -381,7 +381,7 @@ extension CommandExecutor {
         guard machine.observer.interest.eventClasses.contains(.miss),
             machine.observer.interest.wantsEvents,
             !context.report.sawUncertainDeadline, !context.report.isSuspended,
-            context.waiter == nil, !isForReceiptOnly
+            context.blockedClient == nil, !isForReceiptOnly
         else { return [] }
         var events: [KeyEvents.Event] = []
         let (database, now) = (context.database, context.now)

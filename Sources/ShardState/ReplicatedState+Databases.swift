@@ -50,7 +50,7 @@ extension ReplicatedState {
             keyspace.version = version
             keyspace.changes.areHeard = isHeard
             keyspace.changes.keepsExpiredElements =
-                keyspace.captures.wantsValues && level >= ApplyLevel.capturedElements
+                keyspace.captures.wantsValues && featureVersion >= FeatureVersion.capturedElements
             let (postponedCount, expiredCount) = (keyspace.postponedCount, keyspace.expiredCount)
             let fieldCount = keyspace.expiredFieldCount
             step.doneCount += keyspace.expireStep(
@@ -84,7 +84,7 @@ extension ReplicatedState {
         var hadStreams = false
         withKeyspace(of: database) { keyspace in
             keyspace.changes.areHeard = isHeard
-            if level >= ApplyLevel.wholeStreamFlush {
+            if featureVersion >= FeatureVersion.wholeStreamFlush {
                 keyspace.version = UInt32(truncatingIfNeeded: index)
                 hadStreams = PartitionFlush.removeAllButNames(from: &keyspace, now: now)
             } else {

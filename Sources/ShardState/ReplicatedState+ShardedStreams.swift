@@ -3,7 +3,7 @@ import Keyspace
 import Primitives
 import Topology
 
-extension ApplyLevel {
+extension FeatureVersion {
     /// Numbered databases have sharded streams.
     package static var numberedStreams: UInt16 { 15 }
     /// A flush of the sharded keyspace deletes a sharded stream as a whole.

@@ -8,15 +8,15 @@ import Topology
 extension ReplicatedState {
     /// The first block of a snapshot: all durable state but the keys and the ``CaptureOutbox``'s items, which encode themselves.
     func snapshotHead(missesParts: Bool) -> [UInt8] {
-        guard kind == .shard else { return directory.encode() }
+        guard kind == .shard else { return metadata.encode() }
         var bytes: [UInt8] = []
         slots.encode(into: &bytes)
-        waiters.encode(into: &bytes)
+        blockedClients.encode(into: &bytes)
         bytes.append(littleEndian: lastToken)
-        if level >= ApplyLevel.scriptClock {
+        if featureVersion >= FeatureVersion.scriptClock {
             bytes.append(littleEndian: UInt64(bitPattern: scriptClock.lastLogged))
         }
-        if level >= ApplyLevel.loggedMessages {
+        if featureVersion >= FeatureVersion.loggedMessages {
             outbox.encode(into: &bytes)
             relayMarks.encode(into: &bytes)
         }
@@ -56,7 +56,7 @@ extension ReplicatedState {
 
     package func stateHash() -> UInt64 {
         switch kind {
-        case .directory: directory.stateHash()
+        case .metadata: metadata.stateHash()
         case .shard: stateHash(ofSharded: keyspace.stateHash())
         }
     }
@@ -69,11 +69,14 @@ extension ReplicatedState {
     /// Of what belongs to a shard's state and is in no database.
     package var stateHashBesideKeys: UInt64 {
         var hash =
-            slots.stateHash() ^ waiters.stateHash() ^ requestInParts.stateHash ^ scripts.stateHash
+            slots.stateHash() ^ blockedClients.stateHash() ^ requestInParts.stateHash
+            ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         hash ^= outbox.stateHash ^ relayMarks.stateHash ^ captureOutbox.stateHash
         if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) ^ ledger.stateHash }
-        if level != ApplyLevel.first { hash ^= SplitMix64.mix(~UInt64(level)) }
+        if featureVersion != FeatureVersion.first {
+            hash ^= SplitMix64.mix(~UInt64(featureVersion))
+        }
         if scriptClock.lastLogged != 0 {
             hash ^= SplitMix64.mix(~UInt64(bitPattern: scriptClock.lastLogged))
             hash ^= UInt64(bitPattern: scriptClock.leadEnd)

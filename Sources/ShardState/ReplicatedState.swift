@@ -22,7 +22,7 @@ import Topology
 /// the subclass can't override them and calls are direct.
 package class ReplicatedState {
     package enum Kind: Sendable {
-        case directory
+        case metadata
         case shard
     }
 
@@ -32,7 +32,7 @@ package class ReplicatedState {
 
     // MARK: Durable: in snapshots and checksums
 
-    package final var directory = DirectoryState()
+    package final var metadata = ClusterMetadata()
     /// The shard's part of the sharded keyspace.
     package final var keyspace: Keyspace
     /// The databases 0 to 15, by number; those that other shards hold are empty.
@@ -46,17 +46,17 @@ package class ReplicatedState {
         }
     }
     package internal(set) final var ledger = KeyLedger()
-    /// The highest ``ApplyLevel`` that an entry had.
-    package final var level = ApplyLevel.first
+    /// The highest ``FeatureVersion`` that an entry had.
+    package final var featureVersion = FeatureVersion.first
     /// Blocked writes.
-    package final var waiters: WaiterQueue {
-        @inline(__always) _read { yield storedWaiters }
+    package final var blockedClients: BlockedClientQueue {
+        @inline(__always) _read { yield storedBlockedClients }
         @inline(__always) _modify {
             defer { noteListeners() }
-            yield &storedWaiters
+            yield &storedBlockedClients
         }
     }
-    private final var storedWaiters = WaiterQueue()
+    private final var storedBlockedClients = BlockedClientQueue()
     /// See ``ExecutionContext/nextToken()``.
     final var lastToken: UInt64 = 0
     /// What has come of a request that is too long for one entry.
@@ -123,39 +123,42 @@ package class ReplicatedState {
     init(kind: Kind, fault: NodeFault?) {
         (self.kind, self.fault) = (kind, fault)
         keyspace = Keyspace(hashSecret: 0)
-        numberedDatabases = kind == .directory ? [] : NumberedDatabase.all
+        numberedDatabases = kind == .metadata ? [] : NumberedDatabase.all
         heldDatabases = numberedDatabases
     }
 }
 
 extension ReplicatedState {
-    /// Takes over the level of an entry.
+    /// Takes over the feature version of an entry.
     ///
     /// - Returns: The shard's from then on.
-    package func raiseLevel(to level: UInt16) -> UInt16 {
-        self.level = max(self.level, level)
-        return self.level
+    package func raiseFeatureVersion(to featureVersion: UInt16) -> UInt16 {
+        self.featureVersion = max(self.featureVersion, featureVersion)
+        return self.featureVersion
     }
 
     /// What a release must know to go on from the present state.
-    package var applyLevel: UInt16 { kind == .directory ? directory.formatLevel : level }
+    package var requiredFeatureVersion: UInt16 {
+        kind == .metadata ? metadata.formatFeatureVersion : featureVersion
+    }
 
     /// Raises the fencing tokens to the wall time in the first entry of a forced term. The shard's clock may be behind the lost
     /// tokens, which can stem from another leader's or another shard's.
     package func skipLostTokens(before entry: LogEntry) {
         let payload = entry.payload
-        guard kind == .shard, level >= ApplyLevel.risingValues, payload.count == 8 else { return }
+        guard kind == .shard, featureVersion >= FeatureVersion.risingValues, payload.count == 8
+        else { return }
         lastToken = max(lastToken, payload.span.littleEndian(UInt64.self, at: 0) &* 1000)
     }
 
     /// Empties the state; the memory is freed later, in slices.
     func removeAll() {
-        directory = DirectoryState()
+        metadata = ClusterMetadata()
         slots = ServedSlots()
         (spreadRules, ledger) = (SpreadRules(), KeyLedger())
-        waiters = WaiterQueue()
+        blockedClients = BlockedClientQueue()
         lastToken = 0
-        level = ApplyLevel.first
+        featureVersion = FeatureVersion.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()
         subscriberCounts = SubscriberCounts()
@@ -171,7 +174,7 @@ extension ReplicatedState {
 
     func noteListeners() {
         isHeard =
-            !waiters.isEmpty || observer.isListening || !loggedMessages.isEmpty
+            !blockedClients.isEmpty || observer.isListening || !loggedMessages.isEmpty
             || captureUse != .none
     }
 

@@ -71,8 +71,10 @@ extension StateMachine {
         child.compactLimits = compactLimits
         (child.slots, child.spreadRules, child.ledger) = (heir.slots, spreadRules, heir.ledger)
         child.suspendExpiryOfFrozenKeys()
-        child.waiters = waiters.heir()
-        (child.level, child.lastToken, child.scripts) = (level, lastToken, scripts)
+        child.blockedClients = blockedClients.heir()
+        (child.featureVersion, child.lastToken, child.scripts) = (
+            featureVersion, lastToken, scripts
+        )
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)

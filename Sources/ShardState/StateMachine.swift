@@ -35,7 +35,7 @@ package final class StateMachine: ReplicatedState {
     package private(set) var isLoading = false
 
     package override init(kind: Kind, fault: NodeFault? = nil) {
-        isReady = kind == .directory
+        isReady = kind == .metadata
         super.init(kind: kind, fault: fault)
     }
 
@@ -50,7 +50,7 @@ package final class StateMachine: ReplicatedState {
     /// Makes the shard's keyspace, now that the cluster's hash secret is known, unless a snapshot brings it.
     ///
     /// - Parameters:
-    ///   - hashSecret: The directory's.
+    ///   - hashSecret: The metadata's.
     ///   - slots: The slots that the shard served when it was created.
     package func makeReady(hashSecret: UInt64, slots: ServedSlots) {
         guard !isLoading else { return }

@@ -4,7 +4,7 @@ import Telemetry
 
 /// What routing and reports need of a ``StateMachine``, also while a worker thread has it.
 package struct StateSummary {
-    package let level: UInt16
+    package let featureVersion: UInt16
     package let slots: ServedSlots
     package let keyCount: Int
     package let keyspaceByteCount: Int
@@ -17,13 +17,15 @@ package struct StateSummary {
     package let changeCount: Int
     package let hasShardedStreams: Bool
     package let scripts: ScriptStore
-    /// By the raw value of each ``DatabaseID``; empty for the directory.
+    /// By the raw value of each ``DatabaseID``; empty for the metadata.
     package let databaseByteCounts: [Int]
     package let sharded: DatabaseCounts
     package let numberedDatabases: [DatabaseCounts]
 
     package init(of machine: StateMachine, countsTimedHashes: Bool = false) {
-        (level, slots, scripts) = (machine.applyLevel, machine.slots, machine.scripts)
+        (featureVersion, slots, scripts) = (
+            machine.requiredFeatureVersion, machine.slots, machine.scripts
+        )
         (keyCount, keyspaceByteCount) = (machine.keyCount, machine.keyspaceByteCount)
         memoryByteCount = machine.memoryByteCount
         (garbageCount, garbageByteCount) = (machine.garbageCount, machine.garbageByteCount)

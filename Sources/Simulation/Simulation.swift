@@ -1,10 +1,10 @@
 import Topology
 import Workloads
 
-/// Runs a seed: a whole life of a cluster, from empty folders to the end of its troubles.
+/// Runs a seed: a whole life of a cluster, from empty directories to the end of its troubles.
 package enum Simulation {
-    /// How long the founding may take.
-    static let foundingBound: UInt64 = .seconds(40)
+    /// How long the bootstrap may take.
+    static let bootstrapBound: UInt64 = .seconds(40)
     /// How long after the last fault every operation must succeed again, at most.
     static let healingBound: UInt64 = .seconds(8)
     /// How long replicas may take to reach their new nodes.
@@ -30,7 +30,7 @@ package enum Simulation {
         let world = World(
             plan: plan, bug: bug, isJudged: isJudged, traceCapacity: max(4_000, traceLineCount))
         // Compact frames change the timing. So does a lower threshold, with which the two paths hand different requests to workers.
-        world.takesShortWay = isJudged || plan.compactsRuns || world.workers.variesThreshold
+        world.takesFastPath = isJudged || plan.compactsRuns || world.workers.variesThreshold
         if let observer { world.trace.observer = { observer($0.description) } }
         world.trace.record(.fault, at: 0, host: 0, text: "plan: \(plan)")
         var undecidedCount = 0
@@ -79,7 +79,7 @@ package enum Simulation {
     }
 
     private static func live(in world: World) {
-        found(world)
+        bootstrap(world)
         guard let formedAt = world.formedAt, world.violations.isEmpty else { return }
         if let messages = world.messages { return world.live(with: messages) }
         if let clients = world.drillClients, world.plan.isAboutScripts {
@@ -139,18 +139,18 @@ package enum Simulation {
         }
         guard
             world.wait(
-                until: { !world.directory.spreadRules.isChanging },
-                "keys are still moving: \(world.directory.spreadRules.text)")
+                until: { !world.metadata.spreadRules.isChanging },
+                "keys are still moving: \(world.metadata.spreadRules.text)")
         else { return }
         if let capture = world.capture { world.judge(capture) }
         if let mixed = world.mixed { world.judge(mixed) }
         finish(world)
     }
 
-    static func found(_ world: World) {
+    static func bootstrap(_ world: World) {
         world.schedule(.supervise, after: .milliseconds(100))
         world.startAll()
-        let bound = foundingBound + (world.plan.troublesFounding ? .seconds(20) : 0)
+        let bound = bootstrapBound + (world.plan.troublesBootstrap ? .seconds(20) : 0)
         while world.formedAt == nil, world.now < bound, world.violations.isEmpty {
             world.run(until: world.now + .milliseconds(100))
         }
@@ -194,7 +194,8 @@ package enum Simulation {
         }
         // Keys still expire, so that there may always be an entry on its way.
         let limit = world.now + convergenceBound
-        while let divergence = world.divergence() ?? world.unraisedLevel ?? world.spreadDivergence,
+        while let divergence = world.divergence() ?? world.unraisedFeatureVersion
+            ?? world.spreadDivergence,
             world.violations.isEmpty
         {
             if world.now > limit { return world.violate(divergence) }
@@ -215,7 +216,7 @@ extension World {
                 : random.time(in: 0...(.seconds(4)))
             scheduleStart(node, after: delay)
         }
-        guard plan.troublesFounding else { return }
+        guard plan.troublesBootstrap else { return }
         for _ in 0..<random.number(in: 1...5) {
             let node = random.below(nodes.count)
             let time = random.time(in: .milliseconds(50)...(.seconds(3)))
@@ -260,7 +261,7 @@ extension World {
         isHealed = true
         workload.areClientsPatient = true
         if areDisksStalled { rebootAll() }
-        uncoverDamage()
+        uncoverCorruption()
         var calmSpeed = plan.diskSpeed
         calmSpeed.stallPercent = 0
         paths.weather = plan.weather

@@ -12,7 +12,7 @@ package struct Balance {
     /// How many copies are on their way at a time to a node that takes another's place.
     private static let replacementCount = 2
 
-    /// Nodes and shards are named by their places in the directory.
+    /// Nodes and shards are named by their places in the metadata.
     private struct Node {
         var id: NodeID
         var presence: BalanceFacts.Presence
@@ -40,7 +40,7 @@ package struct Balance {
         var cost = 0.0
         /// The nodes that have a copy after the moves so far.
         var holders: [Int]
-        /// Those too that have one now, by the directory or by the leader. A node drops its copy when it is to get another.
+        /// Those too that have one now, by the metadata or by the leader. A node drops its copy when it is to get another.
         var barred: [Int]
         /// Whether a move is on its way or planned.
         var isMoving: Bool
@@ -48,24 +48,24 @@ package struct Balance {
         var byteCount: Int { facts?.byteCount ?? 0 }
     }
 
-    private let directory: DirectoryState
+    private let metadata: ClusterMetadata
     private let facts: BalanceFacts
     private var nodes: [Node] = []
     private var shards: [Shard] = []
-    private var sets = ReplicaSets(zones: [], weights: [], size: 0, homes: [])
+    private var sets = ReplicaSets(zones: [], weights: [], size: 0, hosts: [])
     private var plan = BalancePlan()
     /// See ``LoopSpread``; 0 if event loops don't matter.
     private let loopCount: Int
 
     /// - Complexity: O(replicas) for a balanced cluster; each move adds O(nodes × log(nodes) + replicas of a node).
-    package static func plan(_ directory: DirectoryState, _ facts: BalanceFacts) -> BalancePlan {
-        var balance = Balance(directory, facts)
+    package static func plan(_ metadata: ClusterMetadata, _ facts: BalanceFacts) -> BalancePlan {
+        var balance = Balance(metadata, facts)
         balance.replaceNodes()
-        if directory.level >= ApplyLevel.growth {
+        if metadata.featureVersion >= FeatureVersion.growth {
             balance.cancelStuckMoves()
             let isWhole = balance.emptyNodes()
-            if facts.isBalancing, isWhole, !balance.waitsForAbsentNode(), balance.addCopies() {
-                balance.plan.splits = SplitPlan.starting(in: directory, facts)
+            if facts.isBalancing, isWhole, !balance.waitsForAbsentNode(), balance.addReplicas() {
+                balance.plan.splits = SplitPlan.starting(in: metadata, facts)
                 balance.spreadOverZones()
                 balance.emptySpares()
                 balance.regroup()
@@ -80,28 +80,29 @@ package struct Balance {
         return balance.plan
     }
 
-    private init(_ directory: DirectoryState, _ facts: BalanceFacts) {
-        self.directory = directory
+    private init(_ metadata: ClusterMetadata, _ facts: BalanceFacts) {
+        self.metadata = metadata
         self.facts = facts
-        loopCount = LoopSpread(directory, facts)?.loopCount ?? 0
+        loopCount = LoopSpread(metadata, facts)?.loopCount ?? 0
         var zones = SortedMap<String, Int>()
-        for (place, record) in directory.nodes.values.enumerated() {
+        for (place, record) in metadata.nodes.values.enumerated() {
             let name = facts.fault == .ignoresZones ? "" : record.labels.zone
             let zone = name.isEmpty ? place : zones[name] ?? place
             zones[name] = zone
             nodes.append(
                 Node(
-                    id: record.id, presence: facts.nodes[record.id]?.presence ?? .away, zone: zone,
+                    id: record.id, presence: facts.nodes[record.id]?.presence ?? .unreachable,
+                    zone: zone,
                     weight: Double(record.labels.weight),
                     roomByteCount: facts.nodes[record.id]?.roomByteCount ?? 0,
                     reserveByteCount: facts.nodes[record.id]?.reserveByteCount ?? 0,
-                    departure: directory.departures[record.id]))
+                    departure: metadata.departures[record.id]))
         }
         let total = facts.shards.values.reduce(0.0) { $0 + Double($1.byteCount) }
         let base = max(total / Double(max(1, facts.shards.count)), Double(facts.leastByteCount))
-        let widths = directory.shardWidths
+        let widths = metadata.shardWidths
         let meanWidth = Double(widths.values.reduce(0, +)) / Double(max(1, widths.count))
-        for record in directory.shards.values {
+        for record in metadata.shards.values {
             let known = facts.shards[record.id]
             let holders = places(of: record.target)
             var shard = Shard(
@@ -118,8 +119,8 @@ package struct Balance {
             shards.append(shard)
         }
         sets = ReplicaSets(
-            zones: nodes.map(\.zone), weights: setWeights, size: directory.replicationFactor,
-            homes: shards.map(\.holders))
+            zones: nodes.map(\.zone), weights: setWeights, size: metadata.replicationFactor,
+            hosts: shards.map(\.holders))
     }
 
     /// The weights of the nodes that may join a replica set, and 0 for the others. An empty node that can take nothing would block its set.
@@ -128,13 +129,14 @@ package struct Balance {
         return nodes.indices.map { index in
             let node = nodes[index]
             let isUsable = !node.shards.isEmpty || node.canTake && node.roomByteCount >= smallest
-            return directory.level >= ApplyLevel.proximity && isUsable && !mustBeEmptied(index)
+            return metadata.featureVersion >= FeatureVersion.proximity && isUsable
+                && !mustBeEmptied(index)
                 ? Int(node.weight) : 0
         }
     }
 
     private func places(of members: [Member]) -> [Int] {
-        members.compactMap { directory.nodes.index(of: $0.node) }
+        members.compactMap { metadata.nodes.index(of: $0.node) }
     }
 
     private mutating func takeRoom(_ byteCount: Int, of node: Int) {
@@ -147,14 +149,14 @@ package struct Balance {
     private mutating func replaceNodes() {
         for node in nodes.indices {
             guard let successor = successor(of: node),
-                ![.away, .lost].contains(nodes[successor].presence)
+                ![.unreachable, .lost].contains(nodes[successor].presence)
             else { continue }
             for shard in nodes[node].shards where !shards[shard].barred.contains(successor) {
                 // Such a move would never end, and keep the others waiting.
                 guard
                     shards[shard].facts != nil
                         || shards[shard].barred.contains(where: {
-                            ![.away, .lost].contains(nodes[$0].presence)
+                            ![.unreachable, .lost].contains(nodes[$0].presence)
                         })
                 else { continue }
                 move(shard, from: node, to: successor, .replacement)
@@ -163,16 +165,16 @@ package struct Balance {
     }
 
     private func successor(of node: Int) -> Int? {
-        nodes[node].departure?.successor.flatMap { directory.nodes.index(of: $0) }
+        nodes[node].departure?.successor.flatMap { metadata.nodes.index(of: $0) }
     }
 
     private mutating func cancelStuckMoves() {
         for shard in shards {
             for member in shard.record.coming where !shard.record.isRebuilt(member) {
                 guard shard.facts?.configuration.hasVote(member.replica) == false,
-                    !directory.departures.values.contains(where: { $0.successor == member.node }),
+                    !metadata.departures.values.contains(where: { $0.successor == member.node }),
                     facts.nodes[member.node]?.isStuck == true
-                        || directory.departures[member.node] != nil
+                        || metadata.departures[member.node] != nil
                         || facts.nodes[member.node]?.isShortOfMemory == true
                             && shard.facts?.lagging == [] && isOptional(moveOf: shard.record)
                 else { continue }
@@ -200,7 +202,7 @@ package struct Balance {
         for node in nodes.indices where mustBeEmptied(node) {
             for shard in nodes[node].shards {
                 if let successor = successor(of: node), !shards[shard].barred.contains(successor) {
-                    plan.obstacles[nodes[node].id] = .away(nodes[successor].id)
+                    plan.obstacles[nodes[node].id] = .unreachable(nodes[successor].id)
                     continue
                 }
                 let soundCount = shards[shard].holders.count { isSound(shard, on: $0) }
@@ -230,26 +232,26 @@ package struct Balance {
     }
 
     private func isSound(_ shard: Int, on node: Int) -> Bool {
-        ![.away, .lost].contains(nodes[node].presence)
+        ![.unreachable, .lost].contains(nodes[node].presence)
             && shards[shard].facts?.lagging.contains(nodes[node].id) == false
     }
 
     /// Nothing else moves while copies may come back, or may have to be made again.
     private mutating func waitsForAbsentNode() -> Bool {
-        guard let absent = nodes.first(where: { $0.presence == .away && !$0.shards.isEmpty })
+        guard let absent = nodes.first(where: { $0.presence == .unreachable && !$0.shards.isEmpty })
         else { return false }
         for node in nodes where node.isSharing && node.shards.isEmpty {
-            plan.obstacles[node.id] = .away(absent.id)
+            plan.obstacles[node.id] = .unreachable(absent.id)
         }
         return true
     }
 
-    /// Gives shards the copies that the founders were too few for. An even number survives no more failures than one copy
+    /// Gives shards the copies that the initial members were too few for. An even number survives no more failures than one copy
     /// less, and has one node more that can fail: so it is never the aim, unless the replication factor is.
     ///
     /// - Returns: Whether no shard lacks a copy that it needs to survive a failure.
-    private mutating func addCopies() -> Bool {
-        let factor = directory.replicationFactor
+    private mutating func addReplicas() -> Bool {
+        let factor = metadata.replicationFactor
         var areEnough = true
         for shard in shards.indices where shards[shard].holders.count < factor {
             let count = shards[shard].holders.count
@@ -466,7 +468,7 @@ package struct Balance {
             for member in shard.record.coming where !isHopeless(member, shard.record) {
                 comingCounts[member.node, default: 0] += 1
                 if let leader = shard.facts?.leader,
-                    ![.away, .lost].contains(facts.nodes[member.node]?.presence)
+                    ![.unreachable, .lost].contains(facts.nodes[member.node]?.presence)
                 {
                     senders.append(leader)
                 }
@@ -474,7 +476,7 @@ package struct Balance {
         }
         var seen = SortedMap<GroupID, Bool>()
         for move in plan.moves {
-            guard directory.splits[move.shard] == nil else { continue }
+            guard metadata.splits[move.shard] == nil else { continue }
             let isFirst = seen[move.shard] == nil
             seen[move.shard] = true
             let comingCount = comingCounts[move.to] ?? 0
@@ -495,11 +497,11 @@ package struct Balance {
     /// Whether a copy is made again on a node that is to lose it. That can't be cancelled, only moved on.
     private func isHopeless(_ coming: Member, _ record: ShardRecord) -> Bool {
         record.isRebuilt(coming)
-            && directory.nodes.index(of: coming.node).map(mustBeEmptied) == true
+            && metadata.nodes.index(of: coming.node).map(mustBeEmptied) == true
     }
 
     private func mayBegin(_ move: ReplicaMove) -> Bool {
-        guard let record = directory.shards[move.shard], let known = facts.shards[move.shard],
+        guard let record = metadata.shards[move.shard], let known = facts.shards[move.shard],
             record.coming.allSatisfy({ isHopeless($0, record) })
         else { return false }
         if move.reason == .departure || move.reason == .absence { return true }

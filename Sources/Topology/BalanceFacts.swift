@@ -1,6 +1,6 @@
 package import Primitives
 
-/// What ``Balance`` has to know of a cluster besides its directory.
+/// What ``Balance`` has to know of a cluster besides its metadata.
 package struct BalanceFacts: Sendable {
     /// How a node is.
     package enum Presence: Sendable {
@@ -13,7 +13,7 @@ package struct BalanceFacts: Sendable {
         /// It answers, but its disk doesn't work.
         case unfit
         /// It doesn't answer.
-        case away
+        case unreachable
         /// It hasn't answered, or its disk hasn't worked, for so long that it loses its copies.
         case lost
     }

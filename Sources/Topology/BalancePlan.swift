@@ -24,7 +24,7 @@ package struct ReplicaMove: Equatable, Sendable {
     package var byteCount: Int
     package var reason: Reason
 
-    package var command: DirectoryCommand {
+    package var command: MetadataCommand {
         leaving.map { .moveReplica(shard, leaving: $0.replica, to: to) }
             ?? .addReplica(shard, to: to)
     }
@@ -39,7 +39,7 @@ package enum BalanceObstacle: Equatable, Sendable {
     /// Those that could take the copy have no room for it.
     case noRoom(GroupID, byteCount: Int)
     /// A node with copies doesn't answer.
-    case away(NodeID)
+    case unreachable(NodeID)
 }
 
 /// All that has to move until a cluster is balanced, as far as that can be seen now.

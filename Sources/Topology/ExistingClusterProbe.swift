@@ -28,7 +28,7 @@ struct ExistingClusterProbe: Sendable {
         return drawn
     }
 
-    mutating func take(_ answer: FoundingMessage.Answer, from source: Address, now: Instant) {
+    mutating func take(_ answer: BootstrapMessage.Answer, from source: Address, now: Instant) {
         guard answer.nonce == nonce, let cluster = answer.clusterID else { return }
         members[answer.sender] = (cluster, source, now)
         hasFoundCluster = true

@@ -6,7 +6,7 @@ import Primitives
 /// nowhere else, a shard's replicas lie in as many zones as possible and in one of the ``ReplicaSets``, and nodes get shares by their weights.
 struct InitialLayout {
     /// For each shard, the nodes that hold its replicas.
-    private(set) var homes: [[Int]] = []
+    private(set) var hosts: [[Int]] = []
     private let weights: [Int]
     private let zones: [Int]
     private var loads: [Int]
@@ -20,12 +20,12 @@ struct InitialLayout {
         placeGreedily(shardCount: shardCount, replicaCount: replicaCount)
         // The sets follow the placement, so a round may change them.
         for _ in 0..<Self.roundLimit {
-            let before = homes
-            let sets = ReplicaSets(zones: zones, weights: weights, size: replicaCount, homes: homes)
+            let before = hosts
+            let sets = ReplicaSets(zones: zones, weights: weights, size: replicaCount, hosts: hosts)
             regroup(into: sets)
             while evenOut(sets, acrossSets: false) {}
-            if homes == before { _ = evenOut(sets, acrossSets: true) }
-            if homes == before { break }
+            if hosts == before { _ = evenOut(sets, acrossSets: true) }
+            if hosts == before { break }
         }
     }
 
@@ -33,11 +33,11 @@ struct InitialLayout {
 
     private mutating func regroup(into sets: ReplicaSets) {
         let regrouping = Regrouping(
-            sets, shards: homes.map { Regrouping.Shard(holders: $0, cost: 1) }, zones: zones,
+            sets, shards: hosts.map { Regrouping.Shard(holders: $0, cost: 1) }, zones: zones,
             weights: weights, gap: 0, allows: { _, _ in true })
         for (shard, steps) in regrouping.steps.enumerated() {
             for (giver, taker) in steps {
-                homes[shard] = homes[shard].map { $0 == giver ? taker : $0 }
+                hosts[shard] = hosts[shard].map { $0 == giver ? taker : $0 }
                 loads[giver] -= 1
                 loads[taker] += 1
             }
@@ -72,7 +72,7 @@ struct InitialLayout {
                 loads[best] += 1
                 chosen.append(best)
             }
-            homes.append(chosen)
+            hosts.append(chosen)
         }
     }
 
@@ -81,17 +81,17 @@ struct InitialLayout {
     /// - Returns: Whether any moved. Each move lowers the sum of the squared loads, each divided by its node's weight.
     private mutating func evenOut(_ sets: ReplicaSets, acrossSets: Bool) -> Bool {
         var hasMoved = false
-        for shard in homes.indices {
-            for (place, giver) in homes[shard].enumerated() where weights[giver] > 0 {
+        for shard in hosts.indices {
+            for (place, giver) in hosts[shard].enumerated() where weights[giver] > 0 {
                 let takers = loads.indices.filter { node in
                     weights[node] > 0 && fullness(node, with: 0.5) < fullness(giver, with: -0.5)
-                        && !homes[shard].contains(node)
+                        && !hosts[shard].contains(node)
                         && sets.allowsMove(
-                            from: giver, to: node, holders: homes[shard], acrossSets: acrossSets)
+                            from: giver, to: node, holders: hosts[shard], acrossSets: acrossSets)
                 }
                 let best = takers.min { fullness($0, with: 0.5) < fullness($1, with: 0.5) }
                 guard let best else { continue }
-                homes[shard][place] = best
+                hosts[shard][place] = best
                 loads[giver] -= 1
                 loads[best] += 1
                 hasMoved = true

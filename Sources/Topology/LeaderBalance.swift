@@ -3,7 +3,7 @@ struct LeaderBalance {
     struct Shard {
         var leader: Int
         /// The nodes that may lead it.
-        var homes: [Int]
+        var hosts: [Int]
         var preferred: Int
         var cost = 1
     }
@@ -26,8 +26,8 @@ struct LeaderBalance {
     ///
     /// - Returns: Whether it has moved.
     mutating func relocateIfMisplaced(_ shard: Int) -> Bool {
-        guard !shards[shard].homes.contains(shards[shard].leader),
-            let node = shards[shard].homes.min(by: { fullness($0) < fullness($1) })
+        guard !shards[shard].hosts.contains(shards[shard].leader),
+            let node = shards[shard].hosts.min(by: { fullness($0) < fullness($1) })
         else { return false }
         loads[shards[shard].leader] -= shards[shard].cost
         loads[node] += shards[shard].cost
@@ -44,7 +44,7 @@ struct LeaderBalance {
         var isHome = [Bool](repeating: false, count: loads.count)
         for (index, shard) in shards.enumerated() {
             led[shard.leader].append(index)
-            for node in shard.homes { isHome[node] = true }
+            for node in shard.hosts { isHome[node] = true }
         }
         for source in loads.indices.sorted(by: { (fullness($1), $0) < (fullness($0), $1) }) {
             var last = 0
@@ -102,7 +102,7 @@ struct LeaderBalance {
                 shards[shard].preferred == node ? 0 : shards[shard].preferred != from ? 1 : 2
             }
             for shard in led[from] where shards[shard].cost == cost {
-                for node in shards[shard].homes where node != source {
+                for node in shards[shard].hosts where node != source {
                     if let step = steps[node] {
                         guard step.from == from, rank(shard, node) < rank(step.shard, node) else {
                             continue

@@ -34,11 +34,11 @@ package struct LeaderPolicy: Sendable {
     ///   - shard: The shard.
     ///   - nodes: Those of its replicas that are able to lead.
     ///   - leader: The present leader. It may be a little slower than a new one, so that jitter moves nothing.
-    ///   - directory: Has the nodes' labels.
+    ///   - metadata: Has the nodes' labels.
     /// - Returns: The candidates, and the rule that has excluded the leader, if any has.
     package func candidates(
         for shard: ShardRecord, among nodes: [NodeID], leader: NodeID? = nil,
-        in directory: DirectoryState
+        in metadata: ClusterMetadata
     ) -> (nodes: [NodeID], reason: Reason) {
         var (best, reason) = (nodes, Reason.load)
         guard !isNeutral else { return (best, reason) }
@@ -48,8 +48,8 @@ package struct LeaderPolicy: Sendable {
             if let leader, best.contains(leader), !wanted.contains(leader) { reason = rule }
             best = wanted
         }
-        func zone(_ node: NodeID) -> String { directory.nodes[node]?.labels.zone ?? "" }
-        keep(.load) { directory.nodes[$0]?.labels.weight != 0 }
+        func zone(_ node: NodeID) -> String { metadata.nodes[node]?.labels.zone ?? "" }
+        keep(.load) { metadata.nodes[$0]?.labels.weight != 0 }
         keep(.zoneSetting) { zones.contains(zone($0)) }
         keep(.clients) { $0 == clientNodes[shard.id] }
         keep(.clients) { !zone($0).isEmpty && zone($0) == clientZones[shard.id] }

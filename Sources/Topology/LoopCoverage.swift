@@ -28,7 +28,7 @@ struct LoopCoverage {
     mutating func nextExchange() -> (Int, Int)? {
         for source in led.indices {
             for given in led[source] {
-                for target in shards[given].homes
+                for target in shards[given].hosts
                 where target != source && counts[target][loop(given, target)] == 0 {
                     guard let taken = led[target].first(where: { improves(given, for: $0) }) else {
                         continue
@@ -44,7 +44,7 @@ struct LoopCoverage {
 
     private func improves(_ given: Int, for taken: Int) -> Bool {
         let (source, target) = (shards[given].leader, shards[taken].leader)
-        guard shards[taken].cost == shards[given].cost, shards[taken].homes.contains(source) else {
+        guard shards[taken].cost == shards[given].cost, shards[taken].hosts.contains(source) else {
             return false
         }
         let first = change(on: source, losing: given, gaining: taken)

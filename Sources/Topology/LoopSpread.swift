@@ -8,10 +8,10 @@ struct LoopSpread {
     let loopCount: Int
     private let familyCount: Int
 
-    init?(_ directory: DirectoryState, _ facts: BalanceFacts) {
-        familyCount = directory.shards.keys.count { !$0.isChild }
+    init?(_ metadata: ClusterMetadata, _ facts: BalanceFacts) {
+        familyCount = metadata.shards.keys.count { !$0.isChild }
         loopCount = facts.loopCount
-        guard directory.level >= ApplyLevel.proximity, facts.shardsPerNode > 0,
+        guard metadata.featureVersion >= FeatureVersion.proximity, facts.shardsPerNode > 0,
             loopCount > facts.shardsPerNode, loopCount <= familyCount
         else { return nil }
     }

@@ -1,6 +1,6 @@
 package import Primitives
 
-/// Who the node of a data folder is, and what it has promised: the identity file.
+/// Who the node of a data directory is, and what it has promised: the identity file.
 ///
 /// In the file, integers little-endian: `MARTLET!`, version (`UInt16`), node (`UInt64`), cluster name
 /// (sized), phase (`UInt8`) and what belongs to it, the node's starts, a count (`UInt32`) of other nodes with
@@ -9,8 +9,8 @@ package struct NodeIdentity: Equatable, Sendable {
     /// How far the node has come towards being a member of a cluster. It only ever goes forward.
     package enum Phase: Equatable, Sendable {
         case fresh
-        /// The node takes part in founding this set and no other.
-        case promised(FoundingSet)
+        /// The node takes part in bootstrapping this set and no other.
+        case promised(BootstrapSet)
         case member(Membership)
     }
 
@@ -55,7 +55,7 @@ package struct NodeIdentity: Equatable, Sendable {
             bytes.append(PhaseKind.member.rawValue)
             bytes.append(littleEndian: membership.clusterID.rawValue)
             bytes.append(littleEndian: membership.replica.rawValue)
-            membership.foundingConfiguration.encode(into: &bytes)
+            membership.bootstrapConfiguration.encode(into: &bytes)
         }
         starts.encode(into: &bytes)
         bytes.append(littleEndian: UInt32(peers.count))
@@ -70,11 +70,11 @@ package struct NodeIdentity: Equatable, Sendable {
     /// - Parameters:
     ///   - bytes: The contents of the identity file.
     ///   - clusterName: The name in the configuration; the file must hold the same. `nil` accepts any.
-    /// - Throws: Why the folder can't be used with this configuration.
+    /// - Throws: Why the directory can't be used with this configuration.
     package init(decoding bytes: [UInt8], clusterName: String?) throws(IdentityError) {
         let headByteCount = Self.magic.count + 2
         guard bytes.count >= headByteCount + 4, bytes.starts(with: Self.magic) else {
-            throw .damaged("it does not begin as an identity file does")
+            throw .corrupt("it does not begin as an identity file does")
         }
         let version = UInt16(bytes[headByteCount - 2]) | UInt16(bytes[headByteCount - 1]) << 8
         guard version <= Self.version else {
@@ -83,14 +83,14 @@ package struct NodeIdentity: Equatable, Sendable {
         let end = bytes.count - 4
         guard crc32c(bytes.span.extracting(0..<end)).littleEndianBytes == Array(bytes[end...])
         else {
-            throw .damaged("its checksum does not match")
+            throw .corrupt("its checksum does not match")
         }
         var reader = ByteReader(bytes, in: headByteCount..<end)
         var identity: NodeIdentity
         do throws(DecodingFailure) {
             identity = try NodeIdentity(reading: &reader, version: version)
         } catch {
-            throw .damaged("it has no valid \(error.what) at byte \(error.offset)")
+            throw .corrupt("it has no valid \(error.what) at byte \(error.offset)")
         }
         if let clusterName, identity.phase == .fresh { identity.clusterName = clusterName }
         if let clusterName, identity.clusterName != clusterName {
@@ -107,13 +107,13 @@ package struct NodeIdentity: Equatable, Sendable {
         switch kind {
         case .fresh: phase = .fresh
         case .promised:
-            phase = .promised(try FoundingSet(name: clusterName, reading: &reader))
+            phase = .promised(try BootstrapSet(name: clusterName, reading: &reader))
         case .member:
             let clusterID = ClusterID(try reader.read(UInt64.self, "cluster"))
             let replica = ReplicaID(try reader.read(UInt64.self, "replica"))
-            let founders = try Configuration(reading: &reader).voters
+            let initialMembers = try Configuration(reading: &reader).voters
             phase = .member(
-                Membership(clusterID: clusterID, replica: replica, founders: founders))
+                Membership(clusterID: clusterID, replica: replica, initialMembers: initialMembers))
         case nil: throw DecodingFailure(what: "phase", offset: reader.offset)
         }
         if version > 1 {
@@ -135,17 +135,17 @@ extension UInt32 {
     }
 }
 
-/// Why a data folder can't be used.
+/// Why a data directory can't be used.
 package enum IdentityError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The identity file is damaged, and how.
-    case damaged(String)
+    /// The identity file is corrupt, and how.
+    case corrupt(String)
     /// The identity file was written by a later Martlet.
     case newerVersion(found: UInt16, supported: UInt16)
     case otherCluster(found: String, configured: String)
 
     package var description: String {
         switch self {
-        case .damaged(let what):
+        case .corrupt(let what):
             "the identity file is corrupt: \(what). Remove the data directory to start as a new, empty node"
         case .newerVersion(let found, let supported):
             "the identity file has format \(found), and this martlet knows formats up to "
@@ -164,14 +164,14 @@ package struct Membership: Equatable, Sendable {
     /// The node's replica of group 0.
     package var replica: ReplicaID
     /// The first voters of group 0; sorted by replica.
-    package var founders: [Member]
+    package var initialMembers: [Member]
 
-    package init(clusterID: ClusterID, replica: ReplicaID, founders: [Member]) {
+    package init(clusterID: ClusterID, replica: ReplicaID, initialMembers: [Member]) {
         self.clusterID = clusterID
         self.replica = replica
-        self.founders = founders.sorted()
+        self.initialMembers = initialMembers.sorted()
     }
 
     /// The membership that group 0's log begins with, on every node. One that joined later is not in it.
-    package var foundingConfiguration: Configuration { Configuration(voters: founders) }
+    package var bootstrapConfiguration: Configuration { Configuration(voters: initialMembers) }
 }

@@ -1,24 +1,24 @@
 package import Primitives
 
-/// What the directory knows of a node.
+/// What the metadata knows of a node.
 package struct NodeRecord: Equatable, Sendable {
     package var id: NodeID
     package var addresses: AdvertisedAddresses
     /// The node's replica of group 0.
-    package var directoryReplica: ReplicaID
-    /// The directory's epoch at which the node was registered.
+    package var metadataReplica: ReplicaID
+    /// The metadata's epoch at which the node was registered.
     package var joinedEpoch: UInt64
-    /// The highest ``ApplyLevel`` that the node is known to have.
-    package var level = ApplyLevel.first
+    /// The highest ``FeatureVersion`` that the node is known to have.
+    package var featureVersion = FeatureVersion.first
     package var labels = NodeLabels()
 
     package init(
-        id: NodeID, addresses: AdvertisedAddresses, directoryReplica: ReplicaID,
+        id: NodeID, addresses: AdvertisedAddresses, metadataReplica: ReplicaID,
         joinedEpoch: UInt64
     ) {
         self.id = id
         self.addresses = addresses
-        self.directoryReplica = directoryReplica
+        self.metadataReplica = metadataReplica
         self.joinedEpoch = joinedEpoch
     }
 
@@ -28,42 +28,42 @@ package struct NodeRecord: Equatable, Sendable {
     package var admin: Address { addresses.admin }
 
     /// The node's member of group 0.
-    package var directoryMember: Member { Member(replica: directoryReplica, node: id) }
+    package var metadataMember: Member { Member(replica: metadataReplica, node: id) }
 
-    /// Without the level and the labels, which the first release doesn't know.
+    /// Without the feature version and the labels, which the first release doesn't know.
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: id.rawValue)
         addresses.encode(into: &bytes)
-        bytes.append(littleEndian: directoryReplica.rawValue)
+        bytes.append(littleEndian: metadataReplica.rawValue)
         bytes.append(littleEndian: joinedEpoch)
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         id = NodeID(try reader.read(UInt64.self, "node"))
         addresses = try AdvertisedAddresses(reading: &reader)
-        directoryReplica = ReplicaID(try reader.read(UInt64.self, "directory replica"))
+        metadataReplica = ReplicaID(try reader.read(UInt64.self, "directory replica"))
         joinedEpoch = try reader.read(UInt64.self, "joined epoch")
     }
 }
 
-/// The highest ``ApplyLevel`` of a node.
-package struct NodeLevel: Equatable, Sendable {
+/// The highest ``FeatureVersion`` of a node.
+package struct NodeFeatureVersion: Equatable, Sendable {
     package var node: NodeID
-    package var level: UInt16
+    package var featureVersion: UInt16
 
-    package init(node: NodeID, level: UInt16) {
+    package init(node: NodeID, featureVersion: UInt16) {
         self.node = node
-        self.level = level
+        self.featureVersion = featureVersion
     }
 
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: node.rawValue)
-        bytes.append(littleEndian: level)
+        bytes.append(littleEndian: featureVersion)
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         node = NodeID(try reader.read(UInt64.self, "node"))
-        level = try reader.read(UInt16.self, "apply level")
+        featureVersion = try reader.read(UInt16.self, "apply level")
     }
 }
 

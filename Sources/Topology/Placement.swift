@@ -20,20 +20,20 @@ package enum Placement {
         precondition((1...SlotID.count).contains(shardCount), "\(shardCount) shards")
         let nodes = nodes.sorted()
         let labels = nodes.map { labels[$0] ?? NodeLabels() }
-        let homes = InitialLayout(
+        let hosts = InitialLayout(
             labels: labels, shardCount: shardCount,
             replicaCount: min(replicationFactor, nodes.count)
-        ).homes
+        ).hosts
         var balance = LeaderBalance(
             weights: labels.map(\.weight),
-            shards: homes.map { LeaderBalance.Shard(leader: $0[0], homes: $0, preferred: $0[0]) })
+            shards: hosts.map { LeaderBalance.Shard(leader: $0[0], hosts: $0, preferred: $0[0]) })
         while balance.improve() {}
         let leaders = balance.shards.map(\.leader)
         return (0..<shardCount).map { shard in
             let first = UInt16(SlotID.count * shard / shardCount)
             let last = UInt16(SlotID.count * (shard + 1) / shardCount - 1)
             return ShardPlan(
-                id: GroupID(UInt32(shard + 1)), nodes: homes[shard].sorted().map { nodes[$0] },
+                id: GroupID(UInt32(shard + 1)), nodes: hosts[shard].sorted().map { nodes[$0] },
                 preferredLeader: nodes[leaders[shard]], slots: [first...last])
         }
     }
@@ -43,7 +43,7 @@ package enum Placement {
     /// First, shards go to the candidates of the `policy`, and database 0 to the Sentinel master if that is one.
     ///
     /// - Parameters:
-    ///   - directory: Says which nodes have a replica of each shard.
+    ///   - metadata: Says which nodes have a replica of each shard.
     ///   - leaders: Who leads each shard now. A shard that is missing here, or led by a node that is
     ///     not alive, is left alone.
     ///   - aliveNodes: Nodes that can take a leadership.
@@ -53,40 +53,40 @@ package enum Placement {
     ///   - limit: The most transfers or exchanges to return; four times as many of shards whose leader is no candidate.
     /// - Returns: The transfers, those from the busiest nodes first.
     package static func leaderMoves(
-        directory: DirectoryState, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
+        metadata: ClusterMetadata, leaders: SortedMap<GroupID, NodeID>, aliveNodes: [NodeID],
         loads: ShardLoads = ShardLoads(), policy: LeaderPolicy = LeaderPolicy(),
         loopCounts: SortedMap<NodeID, Int> = SortedMap(), limit: Int
     ) -> [LeaderMove] {
-        let (nodes, widths) = (directory.nodes.keys, directory.shardWidths)
+        let (nodes, widths) = (metadata.nodes.keys, metadata.shardWidths)
         let isAlive = nodes.map { aliveNodes.contains($0) }
-        let master = directory.sentinels.master.flatMap {
-            directory.nodes[$0]?.labels.weight == 0 ? nil : $0
+        let master = metadata.sentinels.master.flatMap {
+            metadata.nodes[$0]?.labels.weight == 0 ? nil : $0
         }
         var ids: [GroupID] = []
         var reasons: [LeaderPolicy.Reason] = []
         var shards: [LeaderBalance.Shard] = []
-        for shard in directory.shards.values {
+        for shard in metadata.shards.values {
             guard let leader = leaders[shard.id],
-                let node = directory.nodes.index(of: leader), isAlive[node]
+                let node = metadata.nodes.index(of: leader), isAlive[node]
             else { continue }
             let able = shard.replicas.map(\.node).filter {
-                !shard.isMoving && directory.nodes.index(of: $0).map { isAlive[$0] } == true
+                !shard.isMoving && metadata.nodes.index(of: $0).map { isAlive[$0] } == true
             }
-            var (homes, reason) = policy.candidates(
-                for: shard, among: able, leader: leader, in: directory)
-            if shard.id == directory.databaseZeroShard, let master, homes.contains(master) {
-                homes = [master]
+            var (hosts, reason) = policy.candidates(
+                for: shard, among: able, leader: leader, in: metadata)
+            if shard.id == metadata.databaseZeroShard, let master, hosts.contains(master) {
+                hosts = [master]
             }
             ids.append(shard.id)
             reasons.append(reason)
             shards.append(
                 LeaderBalance.Shard(
-                    leader: node, homes: homes.compactMap { directory.nodes.index(of: $0) },
-                    preferred: directory.nodes.index(of: shard.preferredLeader) ?? node,
+                    leader: node, hosts: hosts.compactMap { metadata.nodes.index(of: $0) },
+                    preferred: metadata.nodes.index(of: shard.preferredLeader) ?? node,
                     cost: loads.cost(of: shard.id) * (widths[shard.id] ?? 1)))
         }
         let current = LeaderBalance(
-            weights: directory.nodes.values.map(\.labels.weight), shards: shards)
+            weights: metadata.nodes.values.map(\.labels.weight), shards: shards)
         var planned = current
         let isMisplaced = shards.indices.map { planned.relocateIfMisplaced($0) }
         for _ in 0..<max(limit, improvementLimit) {

@@ -19,9 +19,9 @@ struct ReplicaSets {
     ///   - zones: For each node, an index that is equal within a zone.
     ///   - weights: For each node; one with 0 joins no set.
     ///   - size: The replication factor.
-    ///   - homes: For each shard, the nodes that hold it.
+    ///   - hosts: For each shard, the nodes that hold it.
     /// - Complexity: O(shards × log(shards) + sets × nodes).
-    init(zones: [Int], weights: [Int], size: Int, homes: [[Int]]) {
+    init(zones: [Int], weights: [Int], size: Int, hosts: [[Int]]) {
         (self.zones, self.size) = (zones, size)
         setOfNode = zones.map { _ in nil }
         let members = zones.indices.filter { weights[$0] > 0 }
@@ -29,7 +29,7 @@ struct ReplicaSets {
         let counts = zoneCounts(of: members)
         usedZones = counts.indices.filter { counts[$0] > 0 }
         share = size / usedZones.count...(size + usedZones.count - 1) / usedZones.count
-        let candidates = Self.byPopularity(homes.filter { $0.count == size })
+        let candidates = Self.byPopularity(hosts.filter { $0.count == size })
         for weight in Self.byPopularity(members.map { [weights[$0]] }).joined() {
             formSets(of: members.filter { weights[$0] == weight }, preferring: candidates)
         }

@@ -13,7 +13,7 @@ package struct SentinelRoster: Equatable, Sendable {
 
     init() {}
 
-    /// Whether the directory fits a format without a roster.
+    /// Whether the metadata fits a format without a roster.
     var isUnused: Bool { addresses.isEmpty && replicaPorts.isEmpty && epoch == 0 }
 
     mutating func setAddress(_ address: Address?, of node: NodeID) {
@@ -61,25 +61,25 @@ package struct SentinelRoster: Equatable, Sendable {
     }
 }
 
-extension DirectoryState {
+extension ClusterMetadata {
     /// The shard that holds database 0 of the standalone port; `nil` if that database is sharded.
     package var databaseZeroShard: GroupID? { plainDatabaseZero.slot.flatMap { shard(of: $0) } }
 
-    mutating func setSentinel(_ address: Address?, of node: NodeID) -> DirectoryOutcome {
+    mutating func setSentinel(_ address: Address?, of node: NodeID) -> MetadataOutcome {
         guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
         guard sentinels.addresses[node] != address else { return .unchanged }
         sentinels.setAddress(address, of: node)
         return changed()
     }
 
-    mutating func setReplicaPort(_ address: Address?, of node: NodeID) -> DirectoryOutcome {
+    mutating func setReplicaPort(_ address: Address?, of node: NodeID) -> MetadataOutcome {
         guard nodes[node] != nil else { return .refused("node \(node) is not registered") }
         guard sentinels.replicaPorts[node] != address else { return .unchanged }
         sentinels.replicaPorts[node] = address
         return changed()
     }
 
-    mutating func switchMaster(to node: NodeID, after epoch: UInt64) -> DirectoryOutcome {
+    mutating func switchMaster(to node: NodeID, after epoch: UInt64) -> MetadataOutcome {
         guard sentinels.epoch == epoch, epoch < .max, sentinels.master != node else {
             return .unchanged
         }

@@ -1,6 +1,6 @@
 package import Primitives
 
-/// What it costs to lead each shard, by its requests in the last period, per unit of its width (``DirectoryState/shardWidths``).
+/// What it costs to lead each shard, by its requests in the last period, per unit of its width (``ClusterMetadata/shardWidths``).
 ///
 /// Costs are small whole numbers, and one changes only when it is clearly wrong. So a load that is even, or small, or only
 /// jitters moves no leadership.

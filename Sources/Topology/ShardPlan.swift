@@ -1,6 +1,6 @@
 package import Primitives
 
-/// A shard that is to be created. The directory draws the replica ids when it applies the plan.
+/// A shard that is to be created. The metadata draws the replica ids when it applies the plan.
 package struct ShardPlan: Equatable, Sendable {
     package var id: GroupID
     /// The nodes that replicate the shard; each once.

@@ -1,10 +1,10 @@
 package import Primitives
 
-/// What the directory knows of a shard; its slots are in the ``SlotTable``.
+/// What the metadata knows of a shard; its slots are in the ``SlotTable``.
 package struct ShardRecord: Equatable, Sendable {
     package var id: GroupID
     /// The voters that the shard's log begins with; they never change. Sorted by replica.
-    package let founders: [Member]
+    package let initialMembers: [Member]
     /// The voters that the shard is known to have. Sorted by replica.
     package var replicas: [Member]
     /// The voters that are planned. The shard's leader gets there one replica at a time. Equal to
@@ -12,16 +12,16 @@ package struct ShardRecord: Equatable, Sendable {
     package var target: [Member]
     /// The node that should lead the shard, unless there is a reason for another one.
     package var preferredLeader: NodeID
-    /// The directory's epoch at which the shard was created.
+    /// The metadata's epoch at which the shard was created.
     package var createdEpoch: UInt64
 
     package init(
         id: GroupID, replicas: [Member], preferredLeader: NodeID, createdEpoch: UInt64
     ) {
         self.id = id
-        founders = replicas.sorted()
-        self.replicas = founders
-        target = founders
+        initialMembers = replicas.sorted()
+        self.replicas = initialMembers
+        target = initialMembers
         self.preferredLeader = preferredLeader
         self.createdEpoch = createdEpoch
     }
@@ -29,7 +29,7 @@ package struct ShardRecord: Equatable, Sendable {
     /// The membership of a replica with an empty log. A child's has none: it must not stand for election without the keys that
     /// the child began with.
     package var initialConfiguration: Configuration {
-        Configuration(voters: id.isChild ? [] : founders)
+        Configuration(voters: id.isChild ? [] : initialMembers)
     }
 
     /// Whether the shard is moving to other nodes.
@@ -55,7 +55,7 @@ package struct ShardRecord: Equatable, Sendable {
 
     func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: id.rawValue)
-        for members in [founders, replicas, target] {
+        for members in [initialMembers, replicas, target] {
             Configuration(voters: members).encode(into: &bytes)
         }
         bytes.append(littleEndian: preferredLeader.rawValue)
@@ -64,7 +64,7 @@ package struct ShardRecord: Equatable, Sendable {
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         id = GroupID(try reader.read(UInt32.self, "shard"))
-        founders = try Configuration(reading: &reader).voters
+        initialMembers = try Configuration(reading: &reader).voters
         replicas = try Configuration(reading: &reader).voters
         target = try Configuration(reading: &reader).voters
         preferredLeader = NodeID(try reader.read(UInt64.self, "preferred leader"))

@@ -1,6 +1,6 @@
 package import Primitives
 
-/// How a shard splits (docs/decisions/0053): the directory's plan, and the entry of the shard's log that carries it out.
+/// How a shard splits (docs/decisions/0053): the metadata's plan, and the entry of the shard's log that carries it out.
 package struct ShardSplit: Equatable, Sendable {
     package var child: GroupID
     /// The child gets the shard's slots from this one on.

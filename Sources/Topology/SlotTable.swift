@@ -115,7 +115,7 @@ package struct SlotRange: Equatable, Sendable {
     package var first: UInt16
     package var last: UInt16
     package var shard: GroupID
-    /// The directory's epoch at which the shard got these slots.
+    /// The metadata's epoch at which the shard got these slots.
     package var epoch: UInt64
 
     package init(first: UInt16, last: UInt16, shard: GroupID, epoch: UInt64) {

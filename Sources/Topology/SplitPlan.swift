@@ -31,23 +31,23 @@ package struct SplitPlan: Equatable, Sendable {
     package var slot: SlotID
     package var reason: Reason
 
-    package var command: DirectoryCommand { .splitShard(shard, at: slot) }
+    package var command: MetadataCommand { .splitShard(shard, at: slot) }
 
     /// Those that can begin now: of shards whose copies are all well, and on each node one at a time.
-    static func starting(in directory: DirectoryState, _ facts: BalanceFacts) -> [SplitPlan] {
-        guard directory.level >= ApplyLevel.splits else { return [] }
-        var busyNodes = directory.splits.values.flatMap(\.replicas).map(\.node)
-        var count = directory.shards.count + directory.splits.count
-        let nodeCount = directory.nodes.values.count {
-            $0.labels.weight > 0 && directory.departures[$0.id] == nil && answers($0.id, facts)
+    static func starting(in metadata: ClusterMetadata, _ facts: BalanceFacts) -> [SplitPlan] {
+        guard metadata.featureVersion >= FeatureVersion.splits else { return [] }
+        var busyNodes = metadata.splits.values.flatMap(\.replicas).map(\.node)
+        var count = metadata.shards.count + metadata.splits.count
+        let nodeCount = metadata.nodes.values.count {
+            $0.labels.weight > 0 && metadata.departures[$0.id] == nil && answers($0.id, facts)
         }
-        let forNodes = wantedCount(forNodes: nodeCount, in: directory, facts)
+        let forNodes = wantedCount(forNodes: nodeCount, in: metadata, facts)
         let wanted = max(
-            forNodes, LoopSpread(directory, facts)?.shardCount(forNodes: nodeCount) ?? 0)
+            forNodes, LoopSpread(metadata, facts)?.shardCount(forNodes: nodeCount) ?? 0)
         var plans: [SplitPlan] = []
-        for var plan in candidates(in: directory, facts, areTooFew: count < wanted) {
+        for var plan in candidates(in: metadata, facts, areTooFew: count < wanted) {
             guard count < (plan.reason == .count ? wanted : ShardSplit.shardLimit),
-                let record = directory.shards[plan.shard], isWell(record, facts),
+                let record = metadata.shards[plan.shard], isWell(record, facts),
                 !record.replicas.contains(where: { busyNodes.contains($0.node) })
             else { continue }
             busyNodes += record.replicas.map(\.node)
@@ -60,17 +60,17 @@ package struct SplitPlan: Equatable, Sendable {
 
     /// While each node has a copy of every shard, more shards spread no data.
     private static func wantedCount(
-        forNodes nodeCount: Int, in directory: DirectoryState, _ facts: BalanceFacts
+        forNodes nodeCount: Int, in metadata: ClusterMetadata, _ facts: BalanceFacts
     ) -> Int {
-        nodeCount > directory.replicationFactor
+        nodeCount > metadata.replicationFactor
             ? min(ShardSplit.shardLimit, nodeCount * Int(UInt16(clamping: facts.shardsPerNode))) : 0
     }
 
     /// The large and the hot ones first. For the count only the widest split: slots are what keys and requests spread over.
     private static func candidates(
-        in directory: DirectoryState, _ facts: BalanceFacts, areTooFew: Bool
+        in metadata: ClusterMetadata, _ facts: BalanceFacts, areTooFew: Bool
     ) -> [SplitPlan] {
-        let ranges = directory.slotTable.ranges
+        let ranges = metadata.slotTable.ranges
         let widest = ranges.map(\.slots.count).max() ?? 0
         var ranked: [(plan: SplitPlan, rank: (Int, Int, Int))] = []
         for range in ranges {

@@ -232,7 +232,7 @@ package struct SpreadRules: Equatable, Sendable {
     }
 }
 
-extension DirectoryState {
+extension ClusterMetadata {
     package var spreadRules: SpreadRules {
         parameters[SpreadRules.parameter].flatMap(SpreadRules.init) ?? SpreadRules()
     }

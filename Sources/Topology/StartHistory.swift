@@ -1,12 +1,12 @@
 package import Primitives
 
-/// How far a node's data folder had come: which start of its process it was, and how long that one had run.
+/// How far a node's data directory had come: which start of its process it was, and how long that one had run.
 package struct ProcessStart: Equatable, Sendable {
-    /// From 1, in the order of the folder's starts.
+    /// From 1, in the order of the directory's starts.
     package var ordinal: UInt64
     /// Drawn at random for this start.
     package var number: UInt64
-    /// How many minutes the process had run, as far as its folder has them on disk.
+    /// How many minutes the process had run, as far as its directory has them on disk.
     package var minutes: UInt32
 
     package init(ordinal: UInt64, number: UInt64, minutes: UInt32 = 0) {
@@ -33,9 +33,9 @@ package struct ProcessStart: Equatable, Sendable {
     }
 }
 
-/// The starts of a node's process, as its data folder has kept them.
+/// The starts of a node's process, as its data directory has kept them.
 ///
-/// By them an old copy of the folder is recognised: other nodes know how far the node had come, and the copy had not
+/// By them an old copy of the directory is recognised: other nodes know how far the node had come, and the copy had not
 /// come so far, or has gone on from there by itself.
 package struct StartHistory: Equatable, Sendable {
     /// Older starts are forgotten.
@@ -71,7 +71,7 @@ package struct StartHistory: Equatable, Sendable {
         kept[kept.count - 1].minutes += 1
     }
 
-    /// Whether a folder with this history has been where `start` says. A start that was forgotten here counts as known.
+    /// Whether a directory with this history has been where `start` says. A start that was forgotten here counts as known.
     package func contains(_ start: ProcessStart) -> Bool {
         guard start.ordinal >= 1, start.ordinal <= count else { return false }
         let age = count - start.ordinal

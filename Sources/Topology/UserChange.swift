@@ -1,8 +1,8 @@
 package import Primitives
 
-/// A user in the directory.
+/// A user in the metadata.
 package struct UserRecord: Equatable, Sendable {
-    /// Passwords and rights. The directory doesn't look into them.
+    /// Passwords and permissions. The metadata doesn't look into them.
     package var rules: [UInt8]
     /// Tells it from an earlier user of the same name.
     package var createdEpoch: UInt64

@@ -112,7 +112,7 @@ struct SimulateCommand: ParsableCommand {
             }
             Console.print("\(title): each node has " + parts.joined(separator: " and "))
         }
-        cluster.found()
+        cluster.bootstrap()
         try show("bootstrapped")
         let (start, seconds) = (clock(), 10)
         cluster.idle(seconds: seconds)

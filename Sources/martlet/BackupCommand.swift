@@ -152,7 +152,7 @@ struct BackupCommand: ParsableCommand {
             }
             return out == "-"
                 ? try BackupTaker.stream(
-                    access, folder: diskSpoolDirectory, version: Program.version, report: report)
+                    access, directory: diskSpoolDirectory, version: Program.version, report: report)
                 : try BackupTaker.run(access, to: out, version: Program.version, report: report)
         }
         guard out == "-" else { return Console.print("\(out): \(text(of: done))") }

@@ -7,7 +7,7 @@ extension BackupFailure: ExitFailure {
         switch self {
         case .unavailable, .sourceLost: .unavailable
         case .file: .disk
-        case .damaged, .badImport, .badHistory: .badData
+        case .corrupt, .badImport, .badHistory: .badData
         case .refused: .usage
         }
     }

@@ -35,7 +35,7 @@ extension ImportCommand {
         var omissions: [String] = []
         let tell = teller()
         let follower = Follower(
-            source, isSharded: sharded, overwrites: overwrite, folder: spoolDirectory
+            source, isSharded: sharded, overwrites: overwrite, directory: spoolDirectory
         ) { event in
             if case .found(let address, let summary) = event {
                 omissions += summary.omissions(of: "\(address)").filter { !omissions.contains($0) }

@@ -38,7 +38,7 @@ struct SpreadCommand: ParsableCommand {
         guard !cancel || !isChange else {
             throw CommandFailure(.usage, "--cancel can't be combined with --add or --remove")
         }
-        let wish: SpreadEditor.Wish =
+        let action: SpreadEditor.Action =
             cancel ? .cancel : isChange ? .change(adding: add, removing: remove) : .list
         let notice = DispatchWorkItem { @Sendable in
             Console.error(
@@ -57,7 +57,7 @@ struct SpreadCommand: ParsableCommand {
         }
         guard
             let status = try SpreadEditor.run(
-                options.access(), wish, warn: { Console.error("martlet: warning: \($0)") },
+                options.access(), action, warn: { Console.error("martlet: warning: \($0)") },
                 report: detach ? nil : report)
         else {
             let text = "every key of database 0 is spread, because plain.database0 is \"sharded\""

@@ -64,9 +64,9 @@ import Testing
     @Test("is refused when a bit is flipped anywhere") func flipped() {
         let bytes = Self.file().bytes
         for position in bytes.indices {
-            var damaged = bytes
-            damaged[position] ^= 1 << UInt8(position % 8)
-            #expect(throws: BackupFailure.self, "byte \(position)") { try Self.read(damaged) }
+            var corrupt = bytes
+            corrupt[position] ^= 1 << UInt8(position % 8)
+            #expect(throws: BackupFailure.self, "byte \(position)") { try Self.read(corrupt) }
         }
     }
 

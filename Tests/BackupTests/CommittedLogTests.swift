@@ -13,7 +13,7 @@ import Testing
         let pages = logs.map { log in
             log.map { run in
                 CommittedLog.Page(
-                    journal: StoredJournal(path: ""),
+                    wal: StoredWAL(path: ""),
                     page: LogPage(
                         first: LogIndex(run.indexes.lowerBound),
                         last: LogIndex(run.indexes.upperBound),

@@ -220,7 +220,7 @@ import Testing
         }
     }
 
-    @Test("a file that is cut off anywhere, or has any byte changed, is refused") func damaged() {
+    @Test("a file that is cut off anywhere, or has any byte changed, is refused") func corrupt() {
         let bytes = Self.file(isSealed: true)
         for place in bytes.indices {
             expect(failure(of: Array(bytes[..<place])), differsFrom: "", "cut at \(place)")

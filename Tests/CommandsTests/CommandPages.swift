@@ -279,8 +279,8 @@ enum CommandPages {
     }
 
     /// Makes links of the names of pages.
-    private static func linked(_ text: String, from folder: String) -> String {
-        text.replacing(/docs\/reference\/([a-z]+\.md)/) { "[\($0.0)](\(folder)\($0.1))" }
+    private static func linked(_ text: String, from directory: String) -> String {
+        text.replacing(/docs\/reference\/([a-z]+\.md)/) { "[\($0.0)](\(directory)\($0.1))" }
     }
 }
 

@@ -14,20 +14,20 @@ import Testing
     private var rewrites: Bool { ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" }
 
     @Test("docs/reference/commands has the page of each group, and no others") func pages() throws {
-        let folder = Self.docs.appending(path: "commands")
+        let directory = Self.docs.appending(path: "commands")
         let files = CommandPages.files
         if rewrites {
-            try? FileManager.default.removeItem(at: folder)
+            try? FileManager.default.removeItem(at: directory)
             try FileManager.default.createDirectory(
-                at: folder, withIntermediateDirectories: true)
+                at: directory, withIntermediateDirectories: true)
             for file in files {
-                try Data(file.text.utf8).write(to: folder.appending(path: file.name))
+                try Data(file.text.utf8).write(to: directory.appending(path: file.name))
             }
         }
-        let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+        let names = try FileManager.default.contentsOfDirectory(atPath: directory.path)
         expect(names.sorted(), equals: files.map(\.name).sorted(), Self.hint)
         for file in files {
-            let url = folder.appending(path: file.name)
+            let url = directory.appending(path: file.name)
             let isSame = try String(contentsOf: url, encoding: .utf8) == file.text
             expect(isSame, "\(file.name) is \(Self.hint)")
         }

@@ -15,7 +15,7 @@ struct CommandRunner: ~Copyable {
     private(set) var lastWork = 0
     private var lastToken: UInt64 = 0
     var seed: UInt64 = 0
-    var level = ApplyLevel.first
+    var featureVersion = FeatureVersion.first
     var database = DatabaseID.sharded
     /// Whether keys that have expired are removed before each write.
     var expiresFirst = false
@@ -86,7 +86,8 @@ struct CommandRunner: ~Copyable {
         guard command.acceptsCount(request.count) else {
             throw .wrongArgumentCount(command.fullName)
         }
-        var context = ExecutionContext(now: now, seed: seed, level: level, database: database)
+        var context = ExecutionContext(
+            now: now, seed: seed, featureVersion: featureVersion, database: database)
         context.shard.lastToken = lastToken
         defer { (lastToken, lastWork) = (context.shard.lastToken, context.report.work) }
         switch command.body {

@@ -4,19 +4,19 @@ import Primitives
 import Testing
 
 @Suite("Command scripts") struct CommandScriptTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "../CommandScripts")
 
-    private static let names = names(in: folder)
-    private static let newerNames = names(in: folder.appending(path: "newer"))
+    private static let names = names(in: directory)
+    private static let newerNames = names(in: directory.appending(path: "newer"))
 
-    private static func names(in folder: URL) -> [String] {
-        ((try? FileManager.default.contentsOfDirectory(atPath: folder.path())) ?? [])
+    private static func names(in directory: URL) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: directory.path())) ?? [])
             .filter { $0.hasSuffix(".txt") }.sorted()
     }
 
     private static func lines(_ path: String) throws -> [String] {
-        try String(contentsOf: folder.appending(path: path), encoding: .utf8)
+        try String(contentsOf: directory.appending(path: path), encoding: .utf8)
             .split(separator: "\n").map(String.init).filter { !$0.hasPrefix("#") && $0 != "!both" }
     }
 
@@ -42,7 +42,9 @@ import Testing
         let lines = try Self.lines("newer/\(name)")
         let isStandalone = lines.contains("!standalone")
         var runner = CommandRunner(isWhole: isStandalone)
-        (runner.level, runner.database) = (ApplyLevel.newest, isStandalone ? .whole(0) : .sharded)
+        (runner.featureVersion, runner.database) = (
+            FeatureVersion.newest, isStandalone ? .whole(0) : .sharded
+        )
         var last: (line: String, reply: String)?
         for line in lines where line != "!standalone" {
             if line.hasPrefix("sleep ") {

@@ -11,9 +11,10 @@ import Testing
         CommandTable.standard[$0].name
     }
 
-    @Test("no command needs a higher feature version than the fast paths check") func levels() {
-        let highest = CommandTable.standard.rows.map(\.level).max()
-        expect(highest, equals: ApplyLevel.newestCommand)
+    @Test("no command needs a higher feature version than the fast paths check")
+    func featureVersions() {
+        let highest = CommandTable.standard.rows.map(\.featureVersion).max()
+        expect(highest, equals: FeatureVersion.newestCommand)
     }
 
     @Test("every command is found in any case, and nothing else is") func find() {
@@ -73,7 +74,7 @@ import Testing
         }
     }
 
-    /// In a folder of their own are those that the redis-server at hand doesn't have.
+    /// In a directory of their own are those that the redis-server at hand doesn't have.
     private static func script(of command: Command) throws -> String {
         let version = command.documentation.since.split(separator: ".").compactMap { Int($0) }
         let isNewer = command.isOwn || [7, 0].lexicographicallyPrecedes(version.prefix(2))
@@ -147,7 +148,7 @@ import Testing
     @Test("Valkey's options fail below their feature version, as on older replicas")
     func valkeyOptions() {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.valkeyCommands - 1
+        runner.featureVersion = FeatureVersion.valkeyCommands - 1
         _ = runner.run("ZADD z 1 a")
         expect(runner.run("ZSCAN z 0 NOSCORES"), equals: "-ERR syntax error\r\n")
         expect(runner.run("HSETEX h NX FIELDS 1 f v"), equals: "-ERR unknown argument: NX\r\n")

@@ -8,7 +8,7 @@ import Testing
 
     private static func runner() -> CommandRunner {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.conditionalRestore
+        runner.featureVersion = FeatureVersion.conditionalRestore
         return runner
     }
 
@@ -74,7 +74,7 @@ import Testing
     @Test("is a syntax error at earlier feature versions") func earlier() throws {
         let request = try require(Self.requests(after: "SET k v").first)
         var target = Self.runner()
-        target.level -= 1
+        target.featureVersion -= 1
         expect(target.run(words: request), equals: "-ERR syntax error\r\n")
     }
 }

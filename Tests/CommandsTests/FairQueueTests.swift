@@ -9,7 +9,7 @@ private struct Queue: ~Copyable {
     private var count = 0
 
     init(_ options: String) {
-        runner.level = ApplyLevel.newest
+        runner.featureVersion = FeatureVersion.newest
         set(options)
     }
 
@@ -94,9 +94,9 @@ private struct Queue: ~Copyable {
     }
 
     /// A queue in which 2,000 jobs of the tenant `a` have failed, and are due again.
-    private func queueWithRetries(level: UInt16 = ApplyLevel.newest) -> Queue {
+    private func queueWithRetries(featureVersion: UInt16 = FeatureVersion.newest) -> Queue {
         var queue = Queue("FAIR t BACKOFF 0 0")
-        queue.runner.level = level
+        queue.runner.featureVersion = featureVersion
         queue.add(repeatElement("a", count: 2000))
         let ids = queue.numbers(2000).map { "\($0)" }.joined(separator: " ")
         expect(queue.runner.run("XNACK s g FAIL IDS 2000 \(ids)"), equals: ":2000\r\n")
@@ -144,7 +144,7 @@ private struct Queue: ~Copyable {
     }
 
     @Test("below feature version 16, retries precede the rotation") func earlierRetries() {
-        var queue = queueWithRetries(level: ApplyLevel.fairRetries - 1)
+        var queue = queueWithRetries(featureVersion: FeatureVersion.fairRetries - 1)
         queue.add("b")
         expect(queue.numbers(3), equals: [1, 2, 3])
     }
@@ -201,9 +201,9 @@ private struct Queue: ~Copyable {
     }
 
     @Test("an older feature version refuses the options")
-    func level() {
+    func featureVersion() {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.streamOptions - 1
+        runner.featureVersion = FeatureVersion.streamOptions - 1
         for option in ["FAIR t", "PAUSE", "CAPTURE {s}"] {
             expect(runner.run("STREAM.SET s GROUP g \(option)").hasPrefix("-ERR Unrecognized"))
         }

@@ -5,10 +5,10 @@ import Primitives
 import RESP
 import Testing
 
-/// What an apply level does, for ever: a command's reply and effect must not change within a level,
+/// What a feature version does, for ever: a command's reply and effect must not change within a feature version,
 /// or replicas of two versions would part.
 @Suite("Golden corpus") struct GoldenTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
 
     /// Lines are `now MS`, `resp 2|3`, `flush`, `expire LIMIT`, a command, `= reply` after it, and `state HASH` after that
     /// for the state that the command left. `ONCE … : COMMAND` is a transaction of two.
@@ -66,8 +66,10 @@ import Testing
         return String(decoding: reply.bytes, as: UTF8.self)
     }
 
-    @Test("a level does what it always did", arguments: [1, 3]) func level(number: Int) throws {
-        let file = Self.folder.appending(path: "Golden/level\(number).txt")
+    @Test("a level does what it always did", arguments: [1, 3]) func featureVersion(number: Int)
+        throws
+    {
+        let file = Self.directory.appending(path: "Golden/level\(number).txt")
         let recorded = try String(contentsOf: file, encoding: .utf8)
         let replayed = Self.replay(recorded)
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {

@@ -5,7 +5,7 @@ import Testing
 @Suite("A pending entry that a faster clock has delivered") struct IdleTimeTests {
     private func runner() -> CommandRunner {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.newest
+        runner.featureVersion = FeatureVersion.newest
         for line in ["XADD s 1 a b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"] {
             _ = runner.run(line)
         }

@@ -7,7 +7,7 @@ import Testing
 @Suite("JSON commands") struct JSONCommandTests {
     private func makeRunner() -> SuspendingRunner {
         var runner = SuspendingRunner()
-        runner.context.level = ApplyLevel.json
+        runner.context.featureVersion = FeatureVersion.json
         return runner
     }
 
@@ -24,7 +24,7 @@ import Testing
         expect(payload.dropLast(10), equals: value + Array("[1]".utf8) + [0])
         let replies = [runner.run("RESTORE c 0", [payload]).text, runner.run("JSON.GET c").text]
         expect(replies, equals: ["+OK\r\n", "$3\r\n[1]\r\n"])
-        runner.context.level -= 1
+        runner.context.featureVersion -= 1
         let refusal = runner.run("RESTORE d 0", [payload]).text
         expect(refusal.contains("module"))
     }
@@ -56,7 +56,7 @@ import Testing
 
     @Test("a path that is past a limit is refused after little work") func cheapRefusals() {
         var runner = makeRunner()
-        runner.context.level = ApplyLevel.pathFilters
+        runner.context.featureVersion = FeatureVersion.pathFilters
         func repeated(_ text: String, _ count: Int) -> String {
             String(repeating: text, count: count)
         }
@@ -87,14 +87,18 @@ import Testing
             ("ARRINDEX k $.a", 128), ("MSET k $..b", 126),
         ])
     func largeValue(command: String, depth: Int) {
-        func reply(first: String, depth: Int, level: UInt16 = ApplyLevel.pathFilters) -> String {
+        func reply(first: String, depth: Int, featureVersion: UInt16 = FeatureVersion.pathFilters)
+            -> String
+        {
             var runner = makeRunner()
-            runner.context.level = level
+            runner.context.featureVersion = featureVersion
             runner.run(#"JSON.SET k $ '{"a":[],"o":{"b":0}}'"#)
             return runner.run("JSON.\(command)", [padded(first: first, depth: depth)]).text
         }
         expect(reply(first: "x", depth: depth).contains("128 levels"))
-        expect(reply(first: "x", depth: depth, level: ApplyLevel.json).contains("expected a value"))
+        expect(
+            reply(first: "x", depth: depth, featureVersion: FeatureVersion.json).contains(
+                "expected a value"))
         expect(!reply(first: "0", depth: depth - 1).hasPrefix("-"))
     }
 
@@ -106,7 +110,7 @@ import Testing
         ] as [(String, [String], String)])
     func unusedTarget(command: String, options: [String], expected: String) {
         var runner = makeRunner()
-        runner.context.level = ApplyLevel.pathFilters
+        runner.context.featureVersion = FeatureVersion.pathFilters
         runner.run(#"JSON.SET k $ '{"a":{"a":0}}'"#)
         let words = [padded(first: "0", depth: 126)] + options.map { Array($0.utf8) }
         let reply = runner.run("JSON.\(command)", words).text
@@ -115,7 +119,7 @@ import Testing
 
     @Test("an oversized merge is refused before it is built") func largeMerge() {
         var runner = makeRunner()
-        runner.context.level = ApplyLevel.pathFilters
+        runner.context.featureVersion = FeatureVersion.pathFilters
         runner.run("JSON.SET k $", [array(of: 1000)])
         let patch = Array("{\"a\":\"\(String(repeating: "x", count: 600_000))\"}".utf8)
         let outcome = runner.run("JSON.MERGE k $[*]", [patch])

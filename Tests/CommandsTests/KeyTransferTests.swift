@@ -111,12 +111,12 @@ import Testing
     }
 
     @Test("truncated or extended bytes change nothing", arguments: timed.indices)
-    func damaged(index: Int) {
+    func corrupt(index: Int) {
         let bytes = CommandRunner(after: Self.timed[index]).encoded
         var target = CommandRunner(after: ["SET k old"])
         let before = target.hash
-        for damaged in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
-            let isAccepted = (try? target.receive(damaged)) != nil
+        for corrupt in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
+            let isAccepted = (try? target.receive(corrupt)) != nil
             expect(!isAccepted)
         }
         expect(target.hash, equals: before)
@@ -162,7 +162,7 @@ extension CommandRunner {
 
     fileprivate init(after commands: [String], delay: Int64 = 0) {
         self.init(isWhole: true)
-        level = ApplyLevel.newest
+        featureVersion = FeatureVersion.newest
         // Tokens follow the clock. One from the future makes the next ones independent of `delay`.
         now += 60_000
         _ = run("CACHE.FETCH other 1000")

@@ -12,7 +12,7 @@ import Testing
         ])
     func idle(line: String, seconds: Int) {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.collections
+        runner.featureVersion = FeatureVersion.collections
         _ = runner.run("SET k v")
         runner.now += 90_000
         _ = runner.run(line)
@@ -23,7 +23,7 @@ import Testing
     @Test("the frequency grows ever more slowly, stays with a value that moves, and falls")
     func frequency() throws {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.collections
+        runner.featureVersion = FeatureVersion.collections
         func read() -> Int? { Int(runner.run("OBJECT FREQ k").dropFirst().dropLast()) }
         _ = runner.run("SET k v")
         expect(read(), equals: 5)
@@ -39,7 +39,7 @@ import Testing
 
     @Test("RESTORE sets both") func restore() {
         var runner = CommandRunner()
-        runner.level = ApplyLevel.collections
+        runner.featureVersion = FeatureVersion.collections
         let payload = #""\x00\x01v\x0a\x00\x91\x08\xce\xb2\x198\x8a\xce""#
         _ = runner.run("RESTORE a 0 \(payload) IDLETIME 1000")
         _ = runner.run("RESTORE b 0 \(payload) FREQ 100")

@@ -5,7 +5,7 @@ import Primitives
 import Testing
 
 @Suite("Large commands") struct LargeCommandTests {
-    @Test("element limits hold up to level 10 only") func levels() {
+    @Test("element limits hold up to level 10 only") func featureVersions() {
         var runner = SuspendingRunner()
         runner.run("ZADD z", numberedWords(1000) { "\($0) m\($0)" })
         runner.run("RPUSH l", numberedWords(1000) { _ in "1" })
@@ -20,10 +20,10 @@ import Testing
             ("HRANDFIELD h -1048576", "-ERR value is out of range", "*1048576"),
         ]
         for (line, refusal, result) in cases {
-            for (level, expected) in [
-                (ApplyLevel.longCommands - 1, refusal), (ApplyLevel.longCommands, result),
+            for (featureVersion, expected) in [
+                (FeatureVersion.longCommands - 1, refusal), (FeatureVersion.longCommands, result),
             ] {
-                runner.context.level = level
+                runner.context.featureVersion = featureVersion
                 let reply = String(
                     decoding: runner.run(line).reply.prefix(expected.count), as: UTF8.self)
                 expect(reply, equals: expected)
@@ -88,7 +88,7 @@ import Testing
 
     @Test("a transaction may copy any existing value, but not multiply its own copies")
     func transaction() throws {
-        var context = ExecutionContext(now: 1, level: ApplyLevel.longCommands)
+        var context = ExecutionContext(now: 1, featureVersion: FeatureVersion.longCommands)
         for _ in 0..<2 { try context.willMake(4 << 30) }
         context.madeBeforeTransaction = context.madeByteCount
         try context.willMake(100)

@@ -19,7 +19,7 @@ import Workloads
 
     private func makeRunner() -> SuspendingRunner {
         var runner = SuspendingRunner()
-        (runner.context.level, runner.checksState) = (ApplyLevel.json, false)
+        (runner.context.featureVersion, runner.checksState) = (FeatureVersion.json, false)
         return runner
     }
 

@@ -16,7 +16,7 @@ import Testing
         init(seed: UInt64) {
             generator = SeededGenerator(seed: seed)
             memberCount = seed % 2 == 0 ? 8 : 150
-            runner.level = ApplyLevel.newest
+            runner.featureVersion = FeatureVersion.newest
         }
 
         private subscript(key: String) -> [String: Int64] {
@@ -174,7 +174,7 @@ import Testing
     @Test("a few live members are found among many expired ones, at little cost")
     func mostlyExpired() {
         var runner = CommandRunner(isWhole: true)
-        runner.level = ApplyLevel.newest
+        runner.featureVersion = FeatureVersion.newest
         let many = (0..<3000).map(String.init).joined(separator: " ")
         for line in [
             "SADDEX k PX 10 MEMBERS 3000 \(many)", "SPERSIST k MEMBERS 4 0 1500 1501 2999",
@@ -196,7 +196,9 @@ import Testing
         let long = String(repeating: "m", count: length)
         var source = CommandRunner(isWhole: true)
         var target = CommandRunner(isWhole: true)
-        (source.level, target.level) = (ApplyLevel.newest, ApplyLevel.newest)
+        (source.featureVersion, target.featureVersion) = (
+            FeatureVersion.newest, FeatureVersion.newest
+        )
         _ = source.run("SADDEX k PX 1500 MEMBERS 2 1 \(long)") + source.run("SADD k kept")
         source.keyspace.beginSnapshot()
         while !source.keyspace.continueSnapshot(byteBudget: 1000) {}
@@ -208,7 +210,8 @@ import Testing
         var place = target.keyspace.locate(key.span, now: target.now)
         let isRefused =
             (try? target.keyspace.restore(
-                records, of: key.span, at: &place, level: ApplyLevel.memberDeadlines - 1)) == nil
+                records, of: key.span, at: &place,
+                featureVersion: FeatureVersion.memberDeadlines - 1)) == nil
         expect(isRefused)
         try target.keyspace.restore(records, of: key.span, at: &place)
         let times =

@@ -35,10 +35,10 @@ import Testing
             .appending(path: "../../Sources").standardized
         var text = ""
         for target in ["Node", "NodeProtocol", "ControlPlane", "Topology"] {
-            let folder = sources.appending(path: target)
-            for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path)
+            let directory = sources.appending(path: target)
+            for path in try FileManager.default.subpathsOfDirectory(atPath: directory.path)
             where path.hasSuffix(".swift") {
-                text += try String(contentsOf: folder.appending(path: path), encoding: .utf8)
+                text += try String(contentsOf: directory.appending(path: path), encoding: .utf8)
             }
         }
         let growth = sources.appending(path: "Primitives/Settings/GrowthSettings.swift")

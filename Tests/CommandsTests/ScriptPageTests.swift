@@ -149,7 +149,7 @@ import Testing
             return reply
         }
         expect(found.count, equals: 1100)
-        replica.context.level = ApplyLevel.longCommands - 1
+        replica.context.featureVersion = FeatureVersion.longCommands - 1
         let whole = kind.page(try replica.run("\(kind.rawValue) 77 COUNT 1"))
         expect(whole.cursor == "0" && whole.names.count == 1100)
     }

@@ -19,7 +19,7 @@ final class ScriptReplica {
 
     /// The secret is that of `Keyspace.hash(of:)`, so that tests can find colliding names.
     var keyspace = Keyspace(hashSecret: 0, isWhole: true)
-    var context = ExecutionContext(now: 1000, level: ApplyLevel.longCommands)
+    var context = ExecutionContext(now: 1000, featureVersion: FeatureVersion.longCommands)
 
     init(compactCount: Int = 128) {
         var limits = CompactLimits(fieldCount: compactCount)

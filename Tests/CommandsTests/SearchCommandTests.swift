@@ -9,7 +9,7 @@ import Workloads
 @Suite("Search commands") struct SearchCommandTests {
     private func makeRunner(_ lines: String...) -> SuspendingRunner {
         var runner = SuspendingRunner()
-        (runner.context.level, runner.checksState) = (ApplyLevel.search, false)
+        (runner.context.featureVersion, runner.checksState) = (FeatureVersion.search, false)
         for line in lines { runner.run(line) }
         return runner
     }
@@ -189,10 +189,10 @@ import Workloads
     }
 
     @Test("replies change with feature version 16", arguments: [false, true])
-    func levels(isNew: Bool) {
+    func featureVersions(isNew: Bool) {
         var runner = makeRunner(
             "FT.CREATE i ON JSON SCHEMA $.t AS t TAG", #"JSON.SET k $ '{"t":null}'"#)
-        if isNew { runner.context.level = ApplyLevel.searchCompatibility }
+        if isNew { runner.context.featureVersion = FeatureVersion.searchCompatibility }
         let found = runner.run("FT.SEARCH i * RETURN 2 t $.none").text
         expect(
             found,
@@ -205,7 +205,7 @@ import Workloads
     @Test("a query that is too long is refused before it is copied or moved to a worker thread")
     func longQuery() {
         var runner = makeRunner("FT.CREATE i SCHEMA t TAG")
-        runner.context.level = ApplyLevel.searchCompatibility
+        runner.context.featureVersion = FeatureVersion.searchCompatibility
         let query = [UInt8](repeating: 0x20, count: SearchLimits.queryByteCount + 1)
         let outcome = runner.run("FT.SEARCH i", [query], inlineWork: 1024)
         let wasSuspended = runner.wasSuspended
@@ -216,7 +216,7 @@ import Workloads
     @Test("AND is refused where it is not a stop word", arguments: ["0", "1 the", "2 the And"])
     func stopWords(list: String) {
         var runner = makeRunner("FT.CREATE i STOPWORDS \(list) SCHEMA t TAG")
-        runner.context.level = ApplyLevel.searchCompatibility
+        runner.context.featureVersion = FeatureVersion.searchCompatibility
         let reply = runner.run("FT.SEARCH i '@t:{a} AND @t:{b}'").text
         expect(reply.hasPrefix(list.hasSuffix("And") ? "*1" : "-ERR Syntax error"))
     }
@@ -228,7 +228,7 @@ import Workloads
         var runner = makeRunner("FT.CREATE old \(schema)", #"JSON.SET k $ '[{"id":"a"}]'"#)
         let refusal = runner.run(#"FT.CREATE r ON JSON SCHEMA '$[?(@=~"a")]' TAG"#).text
         expect(refusal.contains("regular expression filters"))
-        runner.context.level = ApplyLevel.pathFilters
+        runner.context.featureVersion = FeatureVersion.pathFilters
         runner.run("FT.CREATE new \(schema)")
         for _ in 0..<2 {
             let counts = ["old", "new"].map { runner.run("FT.SEARCH \($0) @id:{a} LIMIT 0 0").text }
@@ -243,17 +243,17 @@ import Workloads
     @Test("an index whose paths need feature version 16 can't be restored below it")
     func restoredPaths() {
         var source = makeRunner()
-        source.context.level = ApplyLevel.pathFilters
+        source.context.featureVersion = FeatureVersion.pathFilters
         source.run("FT.CREATE i ON JSON SCHEMA $[?(@!=1)] TAG")
         // A record is two bytes and the key behind its length. The last nine bytes end the snapshot.
         let records = Array(snapshot(of: &source.keyspace).dropLast(9))
         let key = Array(records[6..<6 + Int(records[2])])
-        for level in [ApplyLevel.search, ApplyLevel.pathFilters] {
+        for featureVersion in [FeatureVersion.search, FeatureVersion.pathFilters] {
             var target = makeRunner()
             var place = target.keyspace.locate(key.span, now: 0)
             let result = try? target.keyspace.restore(
-                records, of: key.span, at: &place, level: level)
-            expect(result == true, equals: level == ApplyLevel.pathFilters)
+                records, of: key.span, at: &place, featureVersion: featureVersion)
+            expect(result == true, equals: featureVersion == FeatureVersion.pathFilters)
         }
     }
 

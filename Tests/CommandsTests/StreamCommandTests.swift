@@ -203,15 +203,16 @@ import Testing
     @Test(
         "XSETID can't go below a deleted ID from feature version 15",
         arguments: [14, 15] as [UInt16])
-    func deletedID(level: UInt16) {
+    func deletedID(featureVersion: UInt16) {
         var runner = CommandRunner()
-        runner.level = level
+        runner.featureVersion = featureVersion
         _ = runner.run("XADD s 5-5 a 1")
         _ = runner.run("XDEL s 5-5")
         let refusal =
             "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n"
-        expect(runner.run("XSETID s 5-4"), equals: (level < 15 ? "+OK\r\n" : refusal))
+        expect(runner.run("XSETID s 5-4"), equals: (featureVersion < 15 ? "+OK\r\n" : refusal))
         expect(
-            runner.run("XADD s 5-* a 1"), equals: (level < 15 ? "$3\r\n5-5\r\n" : "$3\r\n5-6\r\n"))
+            runner.run("XADD s 5-* a 1"),
+            equals: (featureVersion < 15 ? "$3\r\n5-5\r\n" : "$3\r\n5-6\r\n"))
     }
 }

@@ -19,7 +19,7 @@ struct SuspendingRunner: ~Copyable {
 
     var keyspace = Keyspace(hashSecret: 1, isWhole: true)
     var context = ExecutionContext(
-        now: 1_700_000_000_000, level: ApplyLevel.longCommands, database: .whole(0))
+        now: 1_700_000_000_000, featureVersion: FeatureVersion.longCommands, database: .whole(0))
     var checksState = true
     private(set) var wasSuspended = false
     /// What admission would have estimated for the last write.

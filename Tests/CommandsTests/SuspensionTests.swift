@@ -31,12 +31,12 @@ import Testing
         "the command scripts have the same results at any inline limit",
         arguments: 0...3 as ClosedRange<UInt64>)
     func scripts(seed: UInt64) throws {
-        let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(
+        let directory = URL(filePath: #filePath).deletingLastPathComponent().appending(
             path: "../CommandScripts")
         var count = 0
-        for name in try FileManager.default.subpathsOfDirectory(atPath: folder.path()).sorted()
+        for name in try FileManager.default.subpathsOfDirectory(atPath: directory.path()).sorted()
         where name.hasSuffix(".txt") {
-            let lines = try String(contentsOf: folder.appending(path: name), encoding: .utf8)
+            let lines = try String(contentsOf: directory.appending(path: name), encoding: .utf8)
                 .split(separator: "\n").map { String($0.trimmingPrefix("~ ")) }
                 .filter { $0.first?.isLetter == true && !$0.hasPrefix("MEMORY") }
             count += compare(lines, seed: seed)

@@ -204,7 +204,7 @@ private final class Replica {
 
     var keyspace: Keyspace
     var context = ExecutionContext(
-        now: 1_700_000_000_000, level: ApplyLevel.newest, database: .whole(0))
+        now: 1_700_000_000_000, featureVersion: FeatureVersion.newest, database: .whole(0))
     private var hashAtSnapshot: UInt64 = 0
 
     init(hashSecret: UInt64 = 1) { keyspace = Keyspace(hashSecret: hashSecret, isWhole: true) }

@@ -79,8 +79,12 @@ import Testing
         var second = CommandRunner()
         first.expiresFirst = seed % 2 == 0
         second.expiresFirst = first.expiresFirst
-        // At the first level, the options of later ones are refused.
-        if seed >= 5 { (first.level, second.level) = (ApplyLevel.newest, ApplyLevel.newest) }
+        // At the first feature version, the options of later ones are refused.
+        if seed >= 5 {
+            (first.featureVersion, second.featureVersion) = (
+                FeatureVersion.newest, FeatureVersion.newest
+            )
+        }
         for number in 0..<3000 {
             let command = number == 0 ? "STREAM.SET s GROUP g PERKEY user 1" : script.next()
             let reply = first.run(command)

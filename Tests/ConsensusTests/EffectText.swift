@@ -82,9 +82,9 @@ extension RaftMessage {
                 + (rejection.nonce == 0 ? "" : " lost")
         case .heartbeat(let heartbeat):
             "heartbeat round=\(heartbeat.round) commit=\(heartbeat.commitIndex)"
-        case .heartbeatResponse(let round, let matched, let hindrance, _):
+        case .heartbeatResponse(let round, let matched, let impairment, _):
             "heartbeatResponse round=\(round) matched=\(matched)"
-                + (hindrance == .none ? "" : " \(hindrance)")
+                + (impairment == .none ? "" : " \(impairment)")
         case .timeoutNow: "timeoutNow"
         case .readIndexRequest, .readIndexResponse: "read index"
         }

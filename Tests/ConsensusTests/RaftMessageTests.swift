@@ -29,7 +29,7 @@ struct RaftMessageTests {
                 previousIndex: LogIndex(8), hintIndex: LogIndex(6), hintTerm: Term(2), session: 1,
                 nonce: 12)),
         .heartbeat(.init(commitIndex: LogIndex(7), clock: 11, round: 13)),
-        .heartbeatResponse(round: 13, matched: LogIndex(12), hindrance: .stalled, memoryLeft: 7),
+        .heartbeatResponse(round: 13, matched: LogIndex(12), impairment: .stalled, memoryLeft: 7),
         .timeoutNow,
         .readIndexRequest(number: 5), .readIndexResponse(number: 5, nil),
         .readIndexResponse(number: 5, .init(index: LogIndex(2), entryTerm: Term(1), clock: 11)),

@@ -238,7 +238,7 @@ struct ScriptCluster {
         act(number) { $0.wake(heardAt: heardAt, now: $1, into: &$2) }
     }
 
-    mutating func fill(_ number: Int) { replicas[number - 1].group?.hindrance = .noRoom }
+    mutating func fill(_ number: Int) { replicas[number - 1].group?.impairment = .noRoom }
 
     mutating func forget(_ number: Int, _ index: LogIndex) {
         _ = replicas[number - 1].group?.evictEntries(through: index, byteCount: .max)

@@ -9,7 +9,7 @@ import Testing
 /// With `MARTLET_REWRITE=1` the answers are written anew; the difference is to be reviewed.
 @Suite("Scripts")
 struct ScriptTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Scripts")
 
     private static let names = [
@@ -20,7 +20,7 @@ struct ScriptTests {
 
     @Test("answer as written", arguments: names)
     func answers(name: String) throws {
-        let file = Self.folder.appending(path: "\(name).txt")
+        let file = Self.directory.appending(path: "\(name).txt")
         let expected = try String(contentsOf: file, encoding: .utf8)
         let actual = Self.run(expected)
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
@@ -32,7 +32,7 @@ struct ScriptTests {
 
     @Test("are all run")
     func allAreRun() throws {
-        let found = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
+        let found = try FileManager.default.contentsOfDirectory(atPath: Self.directory.path())
         expect(found.sorted(), equals: Self.names.map { "\($0).txt" }.sorted())
     }
 

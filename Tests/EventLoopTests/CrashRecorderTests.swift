@@ -17,8 +17,8 @@ import Testing
     }
 
     private static func opened(_ bytes: [UInt8], version: UInt32) throws -> [UInt64] {
-        let folder = try TemporaryFolder()
-        let path = folder.path + "/crashes"
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/crashes"
         try FileSystem.replace(path, with: bytes)
         let recorder = try CrashRecorder(path, version: version)
         expect(recorder.records.allSatisfy { $0.group == 3 && $0.replica == 40 })
@@ -42,8 +42,8 @@ import Testing
     }
 
     @Test("is made where there is none") func missing() throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path + "/crashes"
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/crashes"
         expect(try CrashRecorder(path, version: 1).records.isEmpty)
         expect(try FileSystem.exists(path))
     }

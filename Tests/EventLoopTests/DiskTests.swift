@@ -11,24 +11,24 @@ import Testing
         case remove(String)
     }
 
-    private static func perform(_ request: Request, in folder: String) -> String {
+    private static func perform(_ request: Request, in directory: String) -> String {
         do throws(SystemError) {
             switch request {
             case .create(let name, let zeroCount):
-                let file = try File(folder + "/" + name, O_RDWR | O_CREAT | O_EXCL)
+                let file = try File(directory + "/" + name, O_RDWR | O_CREAT | O_EXCL)
                 try file.fillWithZeros(zeroCount)
                 try file.sync()
                 return "created \(name)"
             case .write(let name, let offset, let bytes):
-                let file = try File(folder + "/" + name, O_RDWR)
+                let file = try File(directory + "/" + name, O_RDWR)
                 try file.write(bytes, at: offset)
                 try file.syncData()
                 return "wrote \(name)"
             case .rename(let name, let newName):
-                try FileSystem.renameDurably(folder + "/" + name, to: folder + "/" + newName)
+                try FileSystem.renameDurably(directory + "/" + name, to: directory + "/" + newName)
                 return "renamed \(name)"
             case .remove(let name):
-                try FileSystem.remove(folder + "/" + name)
+                try FileSystem.remove(directory + "/" + name)
                 return "removed \(name)"
             }
         } catch {
@@ -38,8 +38,8 @@ import Testing
 
     @Test("requests are performed in order and reported in that order")
     func order() throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path
+        let directory = try TemporaryDirectory()
+        let path = directory.path
         var outcomes: [String] = []
         try runLoop { loop in
             let disk = try DiskThread<Request, String>(
@@ -72,8 +72,8 @@ import Testing
         "a file is read over what was read before, whatever their lengths",
         arguments: [0, 1, 5000])
     func readOver(byteCount: Int) throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path + "/a"
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/a"
         let contents = (0..<byteCount).map { UInt8(truncatingIfNeeded: $0) }
         try FileSystem.replace(path, with: contents)
         for before in [0, 1, 4999, 5000, 5001] {
@@ -88,8 +88,8 @@ import Testing
 
     @Test("finishing performs what was submitted and reports no more")
     func finish() throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path
+        let directory = try TemporaryDirectory()
+        let path = directory.path
         var outcomes: [String] = []
         try runLoop { loop in
             let disk = try DiskThread<Request, String>(
@@ -105,18 +105,18 @@ import Testing
 
     @Test("a replaced file holds the new bytes and leaves nothing else behind")
     func replace() throws {
-        let folder = try TemporaryFolder()
-        let file = folder.path + "/identity"
+        let directory = try TemporaryDirectory()
+        let file = directory.path + "/identity"
         try FileSystem.replace(file, with: [1, 2, 3])
         try FileSystem.replace(file, with: [4])
         try expect(FileSystem.read(file), equals: [4])
-        try expect(FileSystem.names(in: folder.path), equals: ["identity"])
+        try expect(FileSystem.names(in: directory.path), equals: ["identity"])
     }
 
     @Test("a lock is held by one and free again when its file is closed")
     func lock() throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path + "/LOCK"
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/LOCK"
         do {
             let first = try File(path, O_RDWR | O_CREAT)
             let second = try File(path, O_RDWR | O_CREAT)
@@ -134,14 +134,14 @@ import Testing
     }
 
     @Test("folders are made with those above them")
-    func folders() throws {
-        let folder = try TemporaryFolder()
-        try FileSystem.makeFolder(folder.path + "/a/b")
-        try FileSystem.makeFolder(folder.path + "/a/b")
-        expect(try FileSystem.exists(folder.path + "/a/b"))
-        try FileSystem.removeFolder(folder.path + "/a/b")
-        try FileSystem.removeFolder(folder.path + "/a")
-        try expect(FileSystem.names(in: folder.path), equals: [])
+    func directories() throws {
+        let directory = try TemporaryDirectory()
+        try FileSystem.makeDirectory(directory.path + "/a/b")
+        try FileSystem.makeDirectory(directory.path + "/a/b")
+        expect(try FileSystem.exists(directory.path + "/a/b"))
+        try FileSystem.removeDirectory(directory.path + "/a/b")
+        try FileSystem.removeDirectory(directory.path + "/a")
+        try expect(FileSystem.names(in: directory.path), equals: [])
     }
 
     @Test("what the system refuses says what was tried and why")

@@ -14,19 +14,19 @@ func runLoop(_ body: (Loop) throws -> Void) throws {
     loop.close()
 }
 
-/// An empty folder, removed when the test is over.
-final class TemporaryFolder {
+/// An empty directory, removed when the test is over.
+final class TemporaryDirectory {
     let path: String
 
     init() throws {
         path = "/tmp/martlet-test-\(SystemRandom.number())"
-        try FileSystem.makeFolder(path)
+        try FileSystem.makeDirectory(path)
     }
 
     deinit {
         for name in (try? FileSystem.names(in: path)) ?? [] {
             try? FileSystem.remove(path + "/" + name)
         }
-        try? FileSystem.removeFolder(path)
+        try? FileSystem.removeDirectory(path)
     }
 }

@@ -3,7 +3,7 @@ import Keyspace
 import Primitives
 import RESP
 
-/// Input: the payload of `RESTORE` without its checksum, which is added so that damage gets past it.
+/// Input: the payload of `RESTORE` without its checksum, which is added so that corruption gets past it.
 enum DumpFuzz {
     private static let ok = [UInt8]("+OK\r\n".utf8)
 
@@ -78,7 +78,8 @@ enum DumpFuzz {
             preconditionFailure("no command: \(line)")
         }
         let command = CommandTable.standard[row]
-        var context = ExecutionContext(now: 1_700_000_000_000, level: ApplyLevel.newest)
+        var context = ExecutionContext(
+            now: 1_700_000_000_000, featureVersion: FeatureVersion.newest)
         var reply = ReplyWriter()
         do throws(CommandError) {
             switch (command.subcommand(request[1]) ?? command).body {

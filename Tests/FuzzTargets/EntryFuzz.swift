@@ -26,7 +26,7 @@ enum EntryFuzz {
         guard isOwnWork else { return }
         let hash = first.stateHash(of: LoopHarness.shard)
         // The node's snapshot and the entries after it must give the same state.
-        guard let second = try? LoopHarness(on: first.folder, now: first.now) else {
+        guard let second = try? LoopHarness(on: first.directory, now: first.now) else {
             throw Finding("the node does not start again")
         }
         second.elect(LoopHarness.shard)
@@ -45,7 +45,7 @@ enum EntryFuzz {
 
     private static func entries(
         _ payloads: [[UInt8]], behind recovered: [RecoveredGroup]
-    ) -> [JournalRecord] {
+    ) -> [WALRecord] {
         guard let group = recovered.first(where: { $0.group == LoopHarness.shard }) else {
             preconditionFailure("shard 1 is not in the journal")
         }

@@ -38,7 +38,7 @@ enum FrameFuzz {
     private static func frames(_ input: inout FuzzInput) -> [PeerFrame] {
         var frames: [PeerFrame] = []
         while !input.isAtEnd, frames.count < 20 {
-            let type = FrameType(rawValue: input.byte() % 7 + 1) ?? .home
+            let type = FrameType(rawValue: input.byte() % 7 + 1) ?? .controlPlane
             frames.append(PeerFrame(type: type, body: input.piece()))
         }
         return frames
@@ -78,9 +78,9 @@ enum FrameFuzz {
                 try expect(second == message, "\(message) read again is \(second as Any)")
                 try expect(again.isAtEnd, "bytes are left behind \(message)")
             }
-        case .home:
-            guard let message = try? HomeMessage(decoding: frame.body) else { return }
-            let second = try? HomeMessage(decoding: message.encode())
+        case .controlPlane:
+            guard let message = try? ControlPlaneMessage(decoding: frame.body) else { return }
+            let second = try? ControlPlaneMessage(decoding: message.encode())
             try expect(second == message, "\(message) read again is \(second as Any)")
         case .stateReport:
             guard let report = try? StateReport(decoding: frame.body) else { return }
@@ -124,7 +124,7 @@ enum FrameFuzz {
                 ForwardFrame.append(.receipt, body: body.span.extracting(range), key, to: &bytes)
             case .verdict(let key, let range):
                 ForwardFrame.append(.verdict, body: body.span.extracting(range), key, to: &bytes)
-            case .wishes(let place), .news(let place):
+            case .interests(let place), .news(let place):
                 // Nobody reads the connection that such an item names.
                 ForwardFrame.append(.news, place.chunk(in: body), to: &bytes)
                 try expect(
@@ -135,17 +135,18 @@ enum FrameFuzz {
                 ForwardFrame.append(refusalFrom: place, isDetour: true, of: key, to: &bytes)
             case .refusal(let key, let place):
                 ForwardFrame.append(refusalFrom: place, of: key, to: &bytes)
-            case .waits(let key, let place, let waiter, let range):
+            case .waits(let key, let place, let blockedClient, let range):
                 ForwardFrame.append(
-                    waiting: [UInt8](copying: body.span.extracting(range)), as: waiter, place, key,
+                    waiting: [UInt8](copying: body.span.extracting(range)), as: blockedClient,
+                    place, key,
                     to: &bytes)
             case .unblock(let key, let ending):
                 guard let ending = WaitEnding(rawValue: ending) else { return }
                 ForwardFrame.append(unblock: ending, key, to: &bytes)
-            case .sharded(let channel, let database, let key, let sharding):
+            case .sharded(let flow, let database, let key, let sharding):
                 ForwardFrame.append(
                     sharding: [UInt8](copying: body.span.extracting(sharding)),
-                    of: body.span.extracting(key), in: database, channel, to: &bytes)
+                    of: body.span.extracting(key), in: database, flow, to: &bytes)
             case .part(let key, let range):
                 ForwardFrame.append(part: body.span.extracting(range), key, to: &bytes)
             }
@@ -172,7 +173,7 @@ enum FrameFuzz {
             case .snapshotChunk, .stateReport, .forward, .forwarded, .memory, .query,
                 .sharedHeartbeat:
                 harness.receive(frame, from: FuzzSeeds.peer)
-            case .home: break
+            case .controlPlane: break
             }
             harness.advance(milliseconds: 10)
         }
@@ -200,13 +201,15 @@ enum FrameFuzz {
         let acknowledgement = (
             type: UInt8(1), body: [2, 2, 0, 0, 0] + [UInt8](repeating: 0, count: 16)
         )
-        let home = GossipFuzz.packets.map { packet in
-            (type: UInt8(2), body: HomeMessage.gossip(packet.encode()).encode())
+        let controlPlane = GossipFuzz.packets.map { packet in
+            (type: UInt8(2), body: ControlPlaneMessage.gossip(packet.encode()).encode())
         }
-        let all = frames + chunks + [acknowledgement] + home.suffix(1)
+        let all = frames + chunks + [acknowledgement] + controlPlane.suffix(1)
         var raw: [UInt8] = [1, 2]
-        for message in [HomeMessage.reports([]), .transferLeadership(GroupID(1), to: NodeID(7))] {
-            FrameCoding.append(PeerFrame(type: .home, body: message.encode()), to: &raw)
+        for message in [
+            ControlPlaneMessage.reports([]), .transferLeadership(GroupID(1), to: NodeID(7)),
+        ] {
+            FrameCoding.append(PeerFrame(type: .controlPlane, body: message.encode()), to: &raw)
         }
         return all.map { encode([$0]) } + [encode(frames), encode(chunks), encode(all), raw]
     }
@@ -259,7 +262,7 @@ enum FrameFuzz {
                     previousIndex: LogIndex(5), hintIndex: LogIndex(2), hintTerm: Term(2),
                     session: 0, nonce: 1)),
             .heartbeat(.init(commitIndex: LogIndex(2), clock: 1_700_000_000_000, round: 4)),
-            .heartbeatResponse(round: 4, matched: LogIndex(2), hindrance: .noRoom, memoryLeft: 9),
+            .heartbeatResponse(round: 4, matched: LogIndex(2), impairment: .noRoom, memoryLeft: 9),
             .timeoutNow,
             .readIndexRequest(number: 5), .readIndexResponse(number: 5, nil),
             .readIndexResponse(number: 5, .init(index: LogIndex(2), entryTerm: Term(1), clock: 11)),

@@ -1,7 +1,7 @@
 /// A decoder that gets hostile bytes through the same code as in a node, and what must hold for any bytes.
 ///
 /// An input is a program for its target: its first bytes choose limits, cuts and whether checksums are
-/// corrected, so that damage gets past them. Every input has a meaning, and equal inputs give equal runs on
+/// corrected, so that corruption gets past them. Every input has a meaning, and equal inputs give equal runs on
 /// every machine.
 public enum FuzzTarget: String, CaseIterable, Sendable {
     /// A client's requests: the parser, whole and in pieces.
@@ -12,13 +12,13 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case reply
     /// A request to the admin listener.
     case http
-    /// The files of a journal's folder at start-up.
+    /// The files of a WAL's directory at start-up.
     case journal
-    /// The snapshot of a shard or of the directory at start-up.
+    /// The snapshot of a shard or of the metadata at start-up.
     case snapshot
     /// The entries of a shard's log, as they are applied.
     case entry
-    /// The entries of the directory's log, as they are applied.
+    /// The entries of the metadata group's log, as they are applied.
     case directory
     /// The contents of the identity file.
     case identity
@@ -26,9 +26,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case frame
     /// The handshake of a peer link.
     case handshake
-    /// Gossip packets, and their seals.
+    /// Gossip packets, and their encryption.
     case gossip
-    /// Datagrams and frames to a node's home: gossip, founding, reports.
+    /// Datagrams and frames to a node's control plane: gossip, bootstrapping, reports.
     case home
     /// Changes of a block tree, and walks through it.
     case blockTree
@@ -36,7 +36,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case dump
     /// What a script gives to cjson, cmsgpack, struct and Lua's patterns, and its own text.
     case script
-    /// The records of a sealed link.
+    /// The records of an encrypted link.
     case seal
     /// What a client sends to a server with TLS.
     case tls
@@ -58,19 +58,19 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .session: try SessionFuzz.run(&input)
         case .reply: try ReplyFuzz.run(&input)
         case .http: try HTTPFuzz.run(&input)
-        case .journal: try JournalFuzz.run(&input)
+        case .journal: try WALFuzz.run(&input)
         case .snapshot: try SnapshotFuzz.run(&input)
         case .entry: try EntryFuzz.run(&input)
-        case .directory: try DirectoryFuzz.run(&input)
+        case .directory: try MetadataFuzz.run(&input)
         case .identity: try IdentityFuzz.run(&input)
         case .frame: try FrameFuzz.run(&input)
         case .handshake: try HandshakeFuzz.run(&input)
         case .gossip: try GossipFuzz.run(&input)
-        case .home: try HomeFuzz.run(&input)
+        case .home: try ControlPlaneFuzz.run(&input)
         case .blockTree: try BlockTreeFuzz.run(&input)
         case .dump: try DumpFuzz.run(&input)
         case .script: try ScriptFuzz.run(&input)
-        case .seal: try SealFuzz.run(&input)
+        case .seal: try LinkCipherFuzz.run(&input)
         case .tls: try TLSFuzz.run(&input)
         case .rules: try RulesFuzz.run(&input)
         case .json: try JSONFuzz.run(&input)
@@ -85,19 +85,19 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
         case .session: SessionFuzz.seeds
         case .reply: ReplyFuzz.seeds
         case .http: HTTPFuzz.seeds
-        case .journal: JournalFuzz.seeds
+        case .journal: WALFuzz.seeds
         case .snapshot: SnapshotFuzz.seeds
         case .entry: EntryFuzz.seeds
-        case .directory: DirectoryFuzz.seeds
+        case .directory: MetadataFuzz.seeds
         case .identity: IdentityFuzz.seeds
         case .frame: FrameFuzz.seeds
         case .handshake: HandshakeFuzz.seeds
         case .gossip: GossipFuzz.seeds
-        case .home: HomeFuzz.seeds
+        case .home: ControlPlaneFuzz.seeds
         case .blockTree: BlockTreeFuzz.seeds
         case .dump: DumpFuzz.seeds
         case .script: ScriptFuzz.seeds
-        case .seal: SealFuzz.seeds
+        case .seal: LinkCipherFuzz.seeds
         case .tls: TLSFuzz.seeds
         case .rules: RulesFuzz.seeds
         case .json: JSONFuzz.seeds

@@ -2,7 +2,7 @@ import Gossip
 import Primitives
 import Runtime
 
-/// Input: choices, then a packet, sealed or not.
+/// Input: choices, then a packet, encrypted or not.
 enum GossipFuzz {
     private static let secret = ClusterSecret([UInt8]("fuzz".utf8))
     private static let context: [UInt8] = [1]
@@ -10,7 +10,7 @@ enum GossipFuzz {
     static func run(_ input: inout FuzzInput) throws(Finding) {
         switch input.byte() % 3 {
         case 0: try checkCoding(of: input.rest())
-        case 1: try checkSeal(of: input.rest())
+        case 1: try checkCipher(of: input.rest())
         default: try checkAltered(&input)
         }
     }
@@ -21,34 +21,34 @@ enum GossipFuzz {
         try expect(again == packet, "\(packet) written again is \(String(describing: again))")
     }
 
-    /// Nothing opens that was not sealed with the secret.
-    private static func checkSeal(of bytes: [UInt8]) throws(Finding) {
-        var sealer = sealer(salt: 2)
-        try expect(sealer.open(bytes, context: context) == nil, "a forged packet opens")
+    /// Nothing opens that was not encrypted with the secret.
+    private static func checkCipher(of bytes: [UInt8]) throws(Finding) {
+        var cipher = cipher(salt: 2)
+        try expect(cipher.open(bytes, context: context) == nil, "a forged packet opens")
     }
 
-    /// A packet opens only as it was sealed.
+    /// A packet opens only as it was encrypted.
     private static func checkAltered(_ input: inout FuzzInput) throws(Finding) {
         let changes = input.piece()
         let plain = input.rest()
-        var sender = sealer(salt: 1)
-        var receiver = sealer(salt: 2)
-        let sealed = sender.seal(plain, context: context)
-        var altered = sealed
+        var sender = cipher(salt: 1)
+        var receiver = cipher(salt: 2)
+        let encrypted = sender.encrypt(plain, context: context)
+        var altered = encrypted
         for place in stride(from: 0, to: changes.count - 1, by: 2) {
             altered[Int(changes[place]) % altered.count] &+= changes[place + 1]
         }
         if changes.count & 1 == 1 { altered.removeLast(Int(changes[0]) % altered.count) }
         let opened = receiver.open(altered, context: context)
         try expect(
-            altered == sealed ? opened == plain : opened == nil,
-            "a packet that was altered: \(altered != sealed), opens as \(String(describing: opened))"
+            altered == encrypted ? opened == plain : opened == nil,
+            "a packet that was altered: \(altered != encrypted), opens as \(String(describing: opened))"
         )
-        try expect(receiver.open(sealed, context: [2]) == nil, "a packet opens as another kind")
+        try expect(receiver.open(encrypted, context: [2]) == nil, "a packet opens as another kind")
     }
 
-    private static func sealer(salt: UInt8) -> GossipSealer {
-        GossipSealer(secrets: [secret]) { [UInt8](repeating: salt, count: 16) }
+    private static func cipher(salt: UInt8) -> GossipCipher {
+        GossipCipher(secrets: [secret]) { [UInt8](repeating: salt, count: 16) }
     }
 
     static let record = MemberRecord(
@@ -81,10 +81,10 @@ enum GossipFuzz {
 
     static var seeds: [[UInt8]] {
         let plain = packets.map { $0.encode() }
-        var sender = sealer(salt: 9)
-        let sealed = sender.seal(plain[0], context: [2])
+        var sender = cipher(salt: 9)
+        let encrypted = sender.encrypt(plain[0], context: [2])
         return plain.map { [0] + $0 } + [
-            [1] + sealed, [2, 0, 0] + plain[0], [2, 2, 0, 40, 1] + plain[0],
+            [1] + encrypted, [2, 0, 0] + plain[0], [2, 2, 0, 40, 1] + plain[0],
             [2, 1, 0, 3] + plain[0],
         ]
     }

@@ -80,7 +80,7 @@ enum HandshakeFuzz {
         let other = end == 0 ? identity(.acceptor) : identity(.initiator)
         try expectEqual(agreement.peer.node, other.node, "the node agreed on")
         try expectEqual(agreement.peer.starts, other.starts, "the starts agreed on")
-        try expectEqual(agreement.applyLevel, 2, "the apply level agreed on")
+        try expectEqual(agreement.featureVersion, 2, "the apply level agreed on")
     }
 
     /// Alters bytes by pairs of a place and what is added to the byte there.
@@ -103,7 +103,7 @@ enum HandshakeFuzz {
 
     private static func identity(_ role: LinkHandshake.Role) -> LinkIdentity {
         LinkIdentity(
-            protocols: 1...2, applyLevels: role == .initiator ? 1...3 : 2...2,
+            protocols: 1...2, featureVersions: role == .initiator ? 1...3 : 2...2,
             cluster: ClusterID(9),
             node: role == .initiator ? FuzzSeeds.node : FuzzSeeds.peer,
             starts: starts(role), loop: 0, kind: .bulk)

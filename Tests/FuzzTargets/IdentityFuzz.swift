@@ -22,10 +22,10 @@ enum IdentityFuzz {
     }
 
     static var seeds: [[UInt8]] {
-        let set = FoundingSet(
+        let set = BootstrapSet(
             name: name,
             seeds: [FuzzSeeds.node, FuzzSeeds.peer].map {
-                FoundingSet.Seed(address: FuzzSeeds.address, node: $0)
+                BootstrapSet.Seed(address: FuzzSeeds.address, node: $0)
             })
         var phases: [NodeIdentity.Phase] = [.fresh, .promised(set)]
         if let membership = set.membership(of: FuzzSeeds.node) {

@@ -7,7 +7,7 @@ enum JSONFuzz {
         let bytes = input.rest()
         let pathText = Array(bytes.prefix { $0 != 0x0A })
         let text = Array(bytes.dropFirst(pathText.count + 1))
-        let path = try? JSONPath(parsing: pathText.span, level: ApplyLevel.newest)
+        let path = try? JSONPath(parsing: pathText.span, featureVersion: FeatureVersion.newest)
         guard let value = try? JSONValue(parsing: text.span) else { return }
         var results = [value.text]
         if let path, !path.isRoot { results += (try? changes(of: value, at: path)) ?? [] }

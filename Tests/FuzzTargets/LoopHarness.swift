@@ -19,7 +19,7 @@ final class LoopHarness {
     static let sharedShard = GroupID(2)
 
     private var core: LoopCore
-    private(set) var folder: FuzzFolder
+    private(set) var directory: FuzzDirectory
     private(set) var now: Moment
     private var waiting: [DiskRequest] = []
     private var waitingSnapshots: [SnapshotRequest] = []
@@ -29,17 +29,17 @@ final class LoopHarness {
     private(set) var stopReason: StopReason?
 
     init(
-        on folder: FuzzFolder, now: Moment = LoopHarness.start,
+        on directory: FuzzDirectory, now: Moment = LoopHarness.start,
         adjust: (inout LoopSettings) -> Void = { _ in }
     ) throws {
-        self.folder = folder
+        self.directory = directory
         self.now = now
-        var settings = LoopSettings(nodeID: FuzzSeeds.node, journal: Self.journalSettings)
+        var settings = LoopSettings(nodeID: FuzzSeeds.node, wal: Self.walSettings)
         adjust(&settings)
-        let recovery = try Journal.recover(
-            from: folder, settings: settings.journal, bootID: 1, seed: 3, now: now)
+        let recovery = try WriteAheadLog.recover(
+            from: directory, settings: settings.wal, bootID: 1, seed: 3, now: now)
         core = try LoopCore(
-            settings: settings, recovery: recovery, disk: folder, bootID: 1, seed: 5, now: now)
+            settings: settings, recovery: recovery, disk: directory, bootID: 1, seed: 5, now: now)
         core.start(now: now)
         settle()
     }
@@ -47,7 +47,7 @@ final class LoopHarness {
     // MARK: Events
 
     func post(_ message: CoreMessage) {
-        core.received(message, from: .home, now: now)
+        core.received(message, from: .controlPlane, now: now)
         settle()
     }
 
@@ -101,12 +101,12 @@ final class LoopHarness {
             if effects.isEmpty, waiting.isEmpty, waitingSnapshots.isEmpty { return }
             while !waiting.isEmpty {
                 let request = waiting.removeFirst()
-                folder.carryOut(request)
+                directory.carryOut(request)
                 core.diskCompleted(.done, now: now)
                 if case .createSegment = request { core.segmentMade(.done, now: now) }
             }
             while !waitingSnapshots.isEmpty {
-                let outcome = folder.carryOut(waitingSnapshots.removeFirst())
+                let outcome = directory.carryOut(waitingSnapshots.removeFirst())
                 core.snapshotCompleted(outcome, now: now)
             }
         }
@@ -141,35 +141,35 @@ final class LoopHarness {
         }
     }
 
-    // MARK: Folders
+    // MARK: Directories
 
-    private static let journalSettings = JournalSettings(segmentByteCount: 16384)
+    private static let walSettings = WALSettings(segmentByteCount: 16384)
     private static let start = Moment(
         boot: Instant(nanoseconds: 1_000_000_000), wallMilliseconds: 1_700_000_000_000)
 
-    /// The folder of the formed cluster's node, and the time it was left.
-    private static let formed: (folder: FuzzFolder, now: Moment) = {
-        guard let harness = try? LoopHarness(on: FuzzFolder()) else {
+    /// The directory of the formed cluster's node, and the time it was left.
+    private static let formed: (directory: FuzzDirectory, now: Moment) = {
+        guard let harness = try? LoopHarness(on: FuzzDirectory()) else {
             preconditionFailure("an empty folder can't be started from")
         }
         let member = Member(replica: ReplicaID(1), node: FuzzSeeds.node)
-        harness.post(.hostDirectory(member.replica, Configuration(voters: [member])))
-        harness.elect(.directory)
-        for command in formation { harness.post(.proposeDirectory(command)) }
+        harness.post(.hostMetadata(member.replica, Configuration(voters: [member])))
+        harness.elect(.metadata)
+        for command in formation { harness.post(.proposeMetadata(command)) }
         harness.elect(shard)
         precondition(harness.inspect(sharedShard)?.replica == ownMember.replica, "no shard 2")
-        return (harness.folder, harness.now)
+        return (harness.directory, harness.now)
     }()
 
-    static var formation: [DirectoryCommand] {
+    static var formation: [MetadataCommand] {
         let addresses = AdvertisedAddresses(
             peer: FuzzSeeds.address, cluster: FuzzSeeds.address, plain: FuzzSeeds.address,
             admin: FuzzSeeds.address)
         let nodes = [FuzzSeeds.node, FuzzSeeds.peer, NodeID(10)]
-        let founding = ClusterFounding(
+        let bootstrap = ClusterBootstrap(
             clusterID: ClusterID(9), name: "fuzz", hashSecret: 11, replicationFactor: 3,
-            founders: [Member(replica: ReplicaID(1), node: FuzzSeeds.node)])
-        return [.createCluster(founding)] + nodes.map { .registerNode($0, addresses) } + [
+            initialMembers: [Member(replica: ReplicaID(1), node: FuzzSeeds.node)])
+        return [.createCluster(bootstrap)] + nodes.map { .registerNode($0, addresses) } + [
             .createShards([
                 ShardPlan(
                     id: shard, nodes: [FuzzSeeds.node], preferredLeader: FuzzSeeds.node,
@@ -181,30 +181,30 @@ final class LoopHarness {
         ]
     }
 
-    /// The formed cluster's node, started again after `records` were written to its journal and `files`
+    /// The formed cluster's node, started again after `records` were written to its WAL and `files`
     /// beside it.
     ///
     /// - Parameters:
     ///   - files: Snapshots that the records speak of.
-    ///   - records: Gets what the journal holds of each group.
+    ///   - records: Gets what the WAL holds of each group.
     ///   - adjust: Changes the settings.
     /// - Returns: `nil` when it refuses to start.
     static func formed(
-        adding files: [(JournalFile, [UInt8])] = [],
-        records: ([RecoveredGroup]) -> [JournalRecord] = { _ in [] },
+        adding files: [(WALFile, [UInt8])] = [],
+        records: ([RecoveredGroup]) -> [WALRecord] = { _ in [] },
         adjust: (inout LoopSettings) -> Void = { _ in }
     ) -> LoopHarness? {
-        var folder = formed.folder
-        for (file, bytes) in files { folder.contents[file] = bytes }
+        var directory = formed.directory
+        for (file, bytes) in files { directory.contents[file] = bytes }
         guard
-            var recovery = try? Journal.recover(
-                from: folder, settings: journalSettings, bootID: 1, seed: 7, now: formed.now)
+            var recovery = try? WriteAheadLog.recover(
+                from: directory, settings: walSettings, bootID: 1, seed: 7, now: formed.now)
         else { preconditionFailure("the formed cluster's journal can't be read") }
         let added = records(recovery.groups)
         if !added.isEmpty {
-            for record in added { recovery.journal.append(record) }
-            folder.flush(&recovery.journal, now: formed.now)
+            for record in added { recovery.wal.append(record) }
+            directory.flush(&recovery.wal, now: formed.now)
         }
-        return try? LoopHarness(on: folder, now: formed.now, adjust: adjust)
+        return try? LoopHarness(on: directory, now: formed.now, adjust: adjust)
     }
 }

@@ -1,11 +1,11 @@
 import Primitives
 
-/// Corrects checksums, so that the decoders get to see the damaged bytes under them.
+/// Corrects checksums, so that the decoders get to see the corrupt bytes under them.
 ///
 /// The places of the checksums are those of the documented formats, written down here once more: the code
 /// under test has no part in it.
 enum Resealing {
-    /// Corrects every checksum of a journal's segment that can be found.
+    /// Corrects every checksum of a WAL's segment that can be found.
     static func segment(_ bytes: inout [UInt8]) {
         guard bytes.count >= 80 else { return }
         store(checksumOf: 0..<76, at: 76, of: &bytes)

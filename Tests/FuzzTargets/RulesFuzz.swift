@@ -9,7 +9,7 @@ enum RulesFuzz {
         let lines = bytes.split(separator: 0x0A).map {
             $0.split(separator: 0x20).map { [UInt8]($0) }
         }
-        _ = Rights(decoding: bytes)
+        _ = UserPermissions(decoding: bytes)
         var user = User(allowsChannels: false)
         guard let rules = lines.first,
             (try? user.change(by: rules, allowsChannels: false, setting: nil)) != nil
@@ -21,13 +21,15 @@ enum RulesFuzz {
         let isTaken =
             (try? listed.change(by: user.words, allowsChannels: false, setting: nil)) != nil
         try expect(isTaken, "the rules that are shown are refused")
-        let rights = [user, kept, listed].map { Rights(of: $0, named: UserName([0x75])) }
+        let permissions = [user, kept, listed].map {
+            UserPermissions(of: $0, named: UserName([0x75]))
+        }
         for words in lines.dropFirst().prefix(20) where !words.isEmpty {
-            try check(words, by: rights)
+            try check(words, by: permissions)
         }
     }
 
-    private static func check(_ words: [[UInt8]], by all: [Rights?]) throws(Finding) {
+    private static func check(_ words: [[UInt8]], by all: [UserPermissions?]) throws(Finding) {
         var bytes: [UInt8] = []
         bytes.append(request: words)
         var frame = RequestFrame()
@@ -35,9 +37,11 @@ enum RulesFuzz {
         let request = Request(bytes: bytes.span, frame: frame)
         guard let row = CommandTable.standard.row(of: request) else { return }
         var (denials, works): ([Denial?], [Int]) = ([], [])
-        for rights in all + [try all[0].map { rights throws(Finding) in try carried(rights) }] {
+        for permissions in all + [
+            try all[0].map { permissions throws(Finding) in try carried(permissions) }
+        ] {
             var work = 0
-            denials.append(rights?.denial(of: request, row: row, work: &work))
+            denials.append(permissions?.denial(of: request, row: row, work: &work))
             works.append(work)
         }
         try expect(
@@ -48,17 +52,18 @@ enum RulesFuzz {
     }
 
     /// As a replica finds them in a script.
-    private static func carried(_ rights: Rights) throws(Finding) -> Rights {
+    private static func carried(_ permissions: UserPermissions) throws(Finding) -> UserPermissions {
         var bytes: [UInt8] = []
         bytes.append(request: [Array("evalsha_ro".utf8)])
         var frame = RequestFrame()
         _ = try? RequestParser().parse(bytes.span, into: &frame)
-        let script = ScriptRights.adding(rights, to: Request(bytes: bytes.span, frame: frame))
+        let script = ScriptPermissions.adding(
+            permissions, to: Request(bytes: bytes.span, frame: frame))
         _ = try? RequestParser().parse(script.span, into: &frame)
         let word = Request(bytes: script.span, frame: frame).copy(0)
         try expectEqual(
-            ScriptRights.nameByteCount(in: word.span), 10, "the name of a script with rights")
-        return Rights(decoding: Array(word[11...]))
+            ScriptPermissions.nameByteCount(in: word.span), 10, "the name of a script with rights")
+        return UserPermissions(decoding: Array(word[11...]))
     }
 
     static var seeds: [[UInt8]] {

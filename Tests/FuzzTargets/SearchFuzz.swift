@@ -12,14 +12,14 @@ enum SearchFuzz {
         }
         guard lines.count >= 3,
             let definition = try? IndexDefinition(
-                words: FuzzSeeds.words(of: lines[0]), level: ApplyLevel.newest)
+                words: FuzzSeeds.words(of: lines[0]), featureVersion: FeatureVersion.newest)
         else { return }
         let stored = CatalogEntry.index(definition).bytes
         let decoded = CatalogEntry(stored.span)
         try expect(decoded?.bytes == stored, "a stored definition can't be read")
         let options = lines[2].isEmpty ? [] : FuzzSeeds.words(of: lines[2])
         let request = try? SearchRequest(
-            words: [lines[1]] + options, for: definition, level: ApplyLevel.newest
+            words: [lines[1]] + options, for: definition, featureVersion: FeatureVersion.newest
         ) {
             111_200 * ($0.latitude - $1.latitude).magnitude
         }

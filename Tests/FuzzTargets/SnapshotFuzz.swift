@@ -20,11 +20,11 @@ enum SnapshotFuzz {
                 isSound: isSealed && slots == Self.slots && read(keys, hashSecret: 1) != nil)
         } else {
             let body = input.rest()
-            if let state = try? DirectoryState(decoding: body) {
-                let again = try? DirectoryState(decoding: state.encode())
+            if let state = try? ClusterMetadata(decoding: body) {
+                let again = try? ClusterMetadata(decoding: state.encode())
                 try expect(again == state, "a directory is another one when written and read")
             }
-            try start(from: file([body], isSealed: choices & 2 == 0), of: .directory)
+            try start(from: file([body], isSealed: choices & 2 == 0), of: .metadata)
         }
     }
 
@@ -117,7 +117,7 @@ enum SnapshotFuzz {
             harness.receive(FuzzSeeds.request(command).span, on: connection)
         }
         for command in LoopHarness.formation.dropFirst() {
-            harness.post(.proposeDirectory(command))
+            harness.post(.proposeMetadata(command))
         }
         harness.advance(milliseconds: 50)
     }
@@ -155,8 +155,8 @@ enum SnapshotFuzz {
 
     static var seeds: [[UInt8]] {
         let keyspaces = [0, 1, 3, 6].map { keys(count: $0) } + [3, 70].map { stream(count: $0) }
-        var state = DirectoryState()
-        let directories = LoopHarness.formation.map { command in
+        var state = ClusterMetadata()
+        let metadataStates = LoopHarness.formation.map { command in
             _ = state.apply(command)
             return [1] + state.encode()
         }
@@ -164,7 +164,7 @@ enum SnapshotFuzz {
             var input: [UInt8] = [0]
             input.append(piece: slots)
             return input + bytes
-        } + directories
+        } + metadataStates
     }
 
     /// A snapshot of a keyspace with this many keys.

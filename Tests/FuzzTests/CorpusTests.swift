@@ -6,14 +6,14 @@ import Testing
 
 /// Every input that the fuzzer has kept, and every one that it has found something with.
 @Suite("The fuzz corpus") struct CorpusTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Corpus")
 
     @Test("has no input that breaks its target", arguments: FuzzTarget.allCases)
     func replay(target: FuzzTarget) throws {
-        let folder = Self.folder.appending(path: target.rawValue)
+        let directory = Self.directory.appending(path: target.rawValue)
         let files = try FileManager.default.contentsOfDirectory(
-            at: folder, includingPropertiesForKeys: nil
+            at: directory, includingPropertiesForKeys: nil
         ).sorted { $0.path < $1.path }
         expect(!files.isEmpty)
         for file in files {

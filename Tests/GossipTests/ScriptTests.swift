@@ -3,7 +3,7 @@ import Foundation
 import Testing
 
 @Suite("Gossip scripts") struct ScriptTests {
-    static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Scripts")
 
     @Test(
@@ -13,7 +13,7 @@ import Testing
             "hints", "stall", "health",
         ])
     func replay(name: String) throws {
-        let file = Self.folder.appending(path: name + ".txt")
+        let file = Self.directory.appending(path: name + ".txt")
         let text = try String(contentsOf: file, encoding: .utf8)
         let replayed = Script(text).replayed()
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test("names every script") func complete() throws {
-        let files = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
+        let files = try FileManager.default.contentsOfDirectory(atPath: Self.directory.path())
         expect(files.count, equals: 11)
     }
 }

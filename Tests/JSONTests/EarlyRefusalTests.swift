@@ -18,13 +18,17 @@ import Testing
     }
 
     /// The selection is paused unless it ends after little work.
-    private func select(_ path: String, in text: String, level: UInt16 = ApplyLevel.newest)
+    private func select(
+        _ path: String, in text: String, featureVersion: UInt16 = FeatureVersion.newest
+    )
         -> String
     {
         let (bytes, pathBytes) = (Array(text.utf8), Array(path.utf8))
         return outcome {
             var document = JSONDocument(bytes.span, meter: WorkMeter(pauseLimit: 32 << 20))
-            return try document.select(JSONPath(parsing: pathBytes.span, level: level)).count
+            return try document.select(
+                JSONPath(parsing: pathBytes.span, featureVersion: featureVersion)
+            ).count
         }
     }
 
@@ -33,7 +37,7 @@ import Testing
         let bytes = Array(Self.array(Self.array("0", 40_000), 2).utf8)
         let path = Array((isLarge ? "$[*][*]" : "$[*][0]").utf8)
         var document = JSONDocument(bytes.span, meter: WorkMeter())
-        _ = try document.select(JSONPath(parsing: path.span, level: ApplyLevel.newest))
+        _ = try document.select(JSONPath(parsing: path.span, featureVersion: FeatureVersion.newest))
         let isDone = if case .done = document.forecast { true } else { false }
         expect(isDone, equals: isLarge)
     }
@@ -62,7 +66,8 @@ import Testing
                 ])
             }
             let text = Array("$.?[?\(filter)]".utf8)
-            let isValid = (try? JSONPath(parsing: text.span, level: ApplyLevel.newest)) != nil
+            let isValid =
+                (try? JSONPath(parsing: text.span, featureVersion: FeatureVersion.newest)) != nil
             let passes = (try? JSONPath.precheck(text.span)) != nil
             expect(passes, equals: isValid, "\(filter)")
         }
@@ -78,7 +83,9 @@ import Testing
         ]
         for (path, text, error) in cases {
             expect(select(path, in: text), equals: error.message)
-            expect(select(path, in: text, level: ApplyLevel.json), equals: JSONError.paused.message)
+            expect(
+                select(path, in: text, featureVersion: FeatureVersion.json),
+                equals: JSONError.paused.message)
         }
     }
 
@@ -90,7 +97,8 @@ import Testing
         for _ in 0..<10 {
             let text = Array("[[[0],[],{}],\(random.array(depth: 2))]".utf8)
             let path = Array("$\(prefix)\(descent)[*]".utf8)
-            var segments = try JSONPath(parsing: path.span, level: ApplyLevel.json).segments
+            var segments = try JSONPath(parsing: path.span, featureVersion: FeatureVersion.json)
+                .segments
             var document = JSONDocument(text.span, meter: WorkMeter())
             let most = JSONLimits.nodeCount / (try document.select(segments, from: .root).count)
             for count in [most, most + 1] {

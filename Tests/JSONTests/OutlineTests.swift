@@ -79,7 +79,7 @@ import Testing
 
         private func path(_ text: String) throws -> JSONPath {
             let bytes = Array(text.utf8)
-            return try JSONPath(parsing: bytes.span, level: ApplyLevel.newest)
+            return try JSONPath(parsing: bytes.span, featureVersion: FeatureVersion.newest)
         }
 
         private func parse(_ text: String) throws -> JSONValue {

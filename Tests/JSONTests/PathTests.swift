@@ -7,12 +7,15 @@ import Testing
     private static let sample =
         #"{"l":[0,1,2,3],"o":[{"p":1,"s":"a"},{"p":2.0,"s":"b\"}"},{"s":null}],"x y":{"p":2}}"#
 
-    private func select(_ path: String, in text: String = sample, level: UInt16 = ApplyLevel.newest)
+    private func select(
+        _ path: String, in text: String = sample, featureVersion: UInt16 = FeatureVersion.newest
+    )
         throws(JSONError) -> String
     {
         let (bytes, pathBytes) = (Array(text.utf8), Array(path.utf8))
         var document = JSONDocument(bytes.span, meter: WorkMeter())
-        let nodes = try document.select(JSONPath(parsing: pathBytes.span, level: level))
+        let nodes = try document.select(
+            JSONPath(parsing: pathBytes.span, featureVersion: featureVersion))
         return String(decoding: try document.array(of: nodes), as: UTF8.self)
     }
 
@@ -40,7 +43,7 @@ import Testing
         ])
     func missing(path: String, expected: String, former: String) throws {
         try expect(select(path), equals: expected)
-        try expect(select(path, level: ApplyLevel.json), equals: former)
+        try expect(select(path, featureVersion: FeatureVersion.json), equals: former)
     }
 
     @Test(
@@ -51,7 +54,9 @@ import Testing
         ])
     func repeats(path: String) throws {
         let text = "[[[[[[[[[[[[[[1],2],3],4],5],6],7],8],9],10],11],12],13],14]"
-        try expect(select(path, in: text), equals: select(path, in: text, level: ApplyLevel.json))
+        try expect(
+            select(path, in: text),
+            equals: select(path, in: text, featureVersion: FeatureVersion.json))
     }
 
     @Test(
@@ -94,7 +99,8 @@ import Testing
                 mutate(Self.sample), mutate(paths[generator.below(paths.count)])
             )
             guard let value = try? JSONValue(parsing: text.span),
-                let path = try? JSONPath(parsing: pathText.span, level: ApplyLevel.newest),
+                let path = try? JSONPath(
+                    parsing: pathText.span, featureVersion: FeatureVersion.newest),
                 !path.isRoot
             else { continue }
             let bytes = value.text

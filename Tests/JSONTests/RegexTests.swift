@@ -9,12 +9,15 @@ import Testing
         return String(decoding: JSONString.encode(bytes.span), as: UTF8.self)
     }
 
-    private func select(_ path: String, in text: String, level: UInt16 = ApplyLevel.newest)
+    private func select(
+        _ path: String, in text: String, featureVersion: UInt16 = FeatureVersion.newest
+    )
         throws(JSONError) -> (count: Int, work: Int)
     {
         let (bytes, pathBytes) = (Array(text.utf8), Array(path.utf8))
         var document = JSONDocument(bytes.span, meter: WorkMeter())
-        let nodes = try document.select(JSONPath(parsing: pathBytes.span, level: level))
+        let nodes = try document.select(
+            JSONPath(parsing: pathBytes.span, featureVersion: featureVersion))
         return (nodes.count, document.meter.work)
     }
 
@@ -82,9 +85,10 @@ import Testing
         expect(long.work, atMost: 10 * short.work)
     }
 
-    @Test("below feature version 16, the operator is refused as before") func formerLevel() {
+    @Test("below feature version 16, the operator is refused as before") func formerFeatureVersion()
+    {
         let error = #expect(throws: JSONError.self) {
-            try select("$[?(@ =~ 'a')]", in: "[]", level: ApplyLevel.json)
+            try select("$[?(@ =~ 'a')]", in: "[]", featureVersion: FeatureVersion.json)
         }
         expect(
             error?.message,

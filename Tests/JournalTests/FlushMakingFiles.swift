@@ -1,7 +1,7 @@
 import Journal
 import Primitives
 
-extension Journal {
+extension WriteAheadLog {
     /// Flushes as if files were there as soon as they are asked for: the requests that make them stand
     /// before those that need them. `refusingAt`, 200 ms ago, the disk had no room for the one that was asked for then.
     mutating func flushMakingFiles(

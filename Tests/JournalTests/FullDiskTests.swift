@@ -9,30 +9,30 @@ struct FullDiskTests {
     private var now = Moment(boot: .zero, wallMilliseconds: 1_000_000)
     private var requests: [DiskRequest] = []
     private var lastIndex: UInt64 = 0
-    private var journal: Journal
+    private var wal: WriteAheadLog
 
-    /// A journal that is open, has one group, and segments of 8 KiB.
+    /// A WAL that is open, has one group, and segments of 8 KiB.
     init() throws {
-        journal = try Journal.recover(
-            from: MemoryDisk(seed: 1), settings: JournalSettings(segmentByteCount: 8192),
+        wal = try WriteAheadLog.recover(
+            from: MemoryDisk(seed: 1), settings: WALSettings(segmentByteCount: 8192),
             bootID: 1, seed: 2, now: now
-        ).journal
-        journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
-        _ = journal.flushMakingFiles(now: now, into: &requests)
+        ).wal
+        wal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
+        _ = wal.flushMakingFiles(now: now, into: &requests)
         complete()
-        expect(journal.isOpen)
+        expect(wal.isOpen)
     }
 
     private mutating func complete() {
         while !requests.isEmpty {
             requests.removeFirst()
-            journal.completed(into: &requests)
+            wal.completed(into: &requests)
         }
     }
 
     private mutating func append(byteCount: Int) {
         lastIndex += 1
-        journal.append(
+        wal.append(
             .entry(
                 group,
                 LogEntry(
@@ -41,7 +41,7 @@ struct FullDiskTests {
     }
 
     /// The record of a snapshot of all that there is.
-    private func snapshot() -> JournalRecord {
+    private func snapshot() -> WALRecord {
         .snapshot(
             group,
             SnapshotMetadata(
@@ -51,7 +51,7 @@ struct FullDiskTests {
 
     private mutating func advance(milliseconds: Int) {
         now.boot = now.boot.advanced(milliseconds: milliseconds)
-        journal.tick(now: now, into: &requests)
+        wal.tick(now: now, into: &requests)
     }
 
     /// Fills more than half of the segment, and has no room for the next.
@@ -60,16 +60,16 @@ struct FullDiskTests {
     /// Fills more than a quarter of the segment, and has no room for the next.
     private mutating func fill(byteCount: Int = 2500) {
         append(byteCount: byteCount)
-        expect(journal.flush(now: now, into: &requests) != nil)
+        expect(wal.flush(now: now, into: &requests) != nil)
         expect(requests.last, equals: .createSegment(2, byteCount: 8192))
         complete()
-        journal.segmentRefused(now: now)
+        wal.segmentRefused(now: now)
     }
 
     @Test("is full until the file that it asks for again is there")
     mutating func asksAgain() {
         fill()
-        expect(journal.isFull)
+        expect(wal.isFull)
         advance(milliseconds: 199)
         expect(requests.isEmpty)
         advance(milliseconds: 1)
@@ -77,33 +77,33 @@ struct FullDiskTests {
         advance(milliseconds: 1000)
         expect(requests.count, equals: 1, "one at a time")
         complete()
-        expect(journal.isFull)
-        journal.segmentMade()
-        expect(!journal.isFull)
+        expect(wal.isFull)
+        wal.segmentMade()
+        expect(!wal.isFull)
     }
 
     @Test("writes on into its reserve, and keeps what doesn't fit until there is a file")
     mutating func reserve() {
         fillHalf()
-        expect(journal.hasRoomForEntries)
+        expect(wal.hasRoomForEntries)
         append(byteCount: 1700)
-        expect(journal.flush(now: now, into: &requests), equals: 3)
+        expect(wal.flush(now: now, into: &requests), equals: 3)
         complete()
-        expect(!journal.hasRoomForEntries, "a quarter is left to votes")
-        journal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
-        expect(journal.flush(now: now, into: &requests), equals: 4)
+        expect(!wal.hasRoomForEntries, "a quarter is left to votes")
+        wal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
+        expect(wal.flush(now: now, into: &requests), equals: 4)
         complete()
 
         append(byteCount: 3000)
-        expectNil(journal.flush(now: now, into: &requests))
-        expect(journal.awaitsRoom)
-        expect(!journal.canFlush)
+        expectNil(wal.flush(now: now, into: &requests))
+        expect(wal.awaitsRoom)
+        expect(!wal.canFlush)
         expect(requests.isEmpty, "nothing is written to a file that isn't there")
         advance(milliseconds: 200)
         complete()
-        journal.segmentMade()
-        expect(journal.canFlush)
-        expect(journal.flush(now: now, into: &requests), equals: 5)
+        wal.segmentMade()
+        expect(wal.canFlush)
+        expect(wal.flush(now: now, into: &requests), equals: 5)
         expect(requests.contains { if case .write = $0 { true } else { false } })
     }
 
@@ -111,27 +111,27 @@ struct FullDiskTests {
     mutating func makeshift() {
         fillHalf()
         append(byteCount: 2000)
-        expect(journal.flush(now: now, into: &requests), equals: 3)
+        expect(wal.flush(now: now, into: &requests), equals: 3)
         complete()
         append(byteCount: 2500)
-        expectNil(journal.flush(now: now, into: &requests))
-        expect(!journal.hasRoomForEntries)
+        expectNil(wal.flush(now: now, into: &requests))
+        expect(!wal.hasRoomForEntries)
         advance(milliseconds: 200)
-        let byteCount = journal.makeshiftByteCount
+        let byteCount = wal.makeshiftByteCount
         expect((2500..<8192).contains(byteCount))
         expect(requests, equals: [.createSegment(2, byteCount: byteCount)])
         // What comes meanwhile must fit as well.
-        journal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
+        wal.append(.hardState(group, HardState(term: Term(2), vote: ReplicaID(1))))
         complete()
-        journal.segmentMade()
-        expect(journal.isFull, "there is no whole one")
-        expect(journal.flush(now: now, into: &requests), equals: 4)
+        wal.segmentMade()
+        expect(wal.isFull, "there is no whole one")
+        expect(wal.flush(now: now, into: &requests), equals: 4)
         expect(requests.contains(.createSegment(3, byteCount: 8192)))
         complete()
-        expect(journal.durableBatch, equals: 4)
-        expect(journal.lacksRoom)
-        journal.segmentMade()
-        expect(!journal.isFull && !journal.lacksRoom)
+        expect(wal.durableBatch, equals: 4)
+        expect(wal.lacksRoom)
+        wal.segmentMade()
+        expect(!wal.isFull && !wal.lacksRoom)
     }
 
     @Test(
@@ -141,11 +141,11 @@ struct FullDiskTests {
         var generator = SeededGenerator(seed: seed)
         var (isMaking, last) = (false, UInt64(1))
         for _ in 0..<200 {
-            if journal.hasRoomForEntries {
+            if wal.hasRoomForEntries {
                 append(byteCount: [100, 1000, 3000, 7000, 9000][Int(generator.next() % 5)])
             }
-            if generator.next() % 3 == 0 { journal.append(snapshot()) }
-            if journal.canFlush { _ = journal.flush(now: now, into: &requests) }
+            if generator.next() % 3 == 0 { wal.append(snapshot()) }
+            if wal.canFlush { _ = wal.flush(now: now, into: &requests) }
             advance(milliseconds: 100)
             while let request = requests.first {
                 if case .createSegment = request { isMaking = true }
@@ -154,14 +154,14 @@ struct FullDiskTests {
                     last = segment
                 }
                 requests.removeFirst()
-                journal.completed(into: &requests)
+                wal.completed(into: &requests)
             }
             guard isMaking, generator.next() % 5 < 2 else { continue }
             isMaking = false
             if generator.next() % 2 == 0 {
-                journal.segmentMade()
+                wal.segmentMade()
             } else {
-                journal.segmentRefused(now: now)
+                wal.segmentRefused(now: now)
             }
         }
         expect(last, above: 5)
@@ -170,11 +170,11 @@ struct FullDiskTests {
     @Test("entries that are taken in and not written count")
     mutating func openBatch() {
         fill()
-        expect(journal.isFull && !journal.lacksRoom)
+        expect(wal.isFull && !wal.lacksRoom)
         append(byteCount: 1500)
-        expect(journal.lacksRoom && journal.hasRoomForEntries)
+        expect(wal.lacksRoom && wal.hasRoomForEntries)
         append(byteCount: 2000)
-        expect(journal.lacksRoom && !journal.hasRoomForEntries)
+        expect(wal.lacksRoom && !wal.hasRoomForEntries)
     }
 
     @Test("does without a new file when an old one gets free")
@@ -183,19 +183,19 @@ struct FullDiskTests {
         // The next one does fit, and all of the first segment gives way to a snapshot.
         advance(milliseconds: 200)
         complete()
-        journal.segmentMade()
+        wal.segmentMade()
         while !requests.contains(.createSegment(3, byteCount: 8192)) {
             complete()
             append(byteCount: 1000)
-            expect(journal.flush(now: now, into: &requests) != nil)
+            expect(wal.flush(now: now, into: &requests) != nil)
         }
         complete()
-        journal.segmentRefused(now: now)
-        expect(journal.isFull)
-        journal.append(snapshot())
-        expect(journal.flush(now: now, into: &requests) != nil)
+        wal.segmentRefused(now: now)
+        expect(wal.isFull)
+        wal.append(snapshot())
+        expect(wal.flush(now: now, into: &requests) != nil)
         complete()
-        expect(!journal.isFull)
+        expect(!wal.isFull)
         advance(milliseconds: 1000)
         expect(requests.isEmpty)
     }
@@ -204,58 +204,58 @@ struct FullDiskTests {
     mutating func larger() {
         fillHalf()
         append(byteCount: 2000)
-        expect(journal.flush(now: now, into: &requests), equals: 3)
+        expect(wal.flush(now: now, into: &requests), equals: 3)
         complete()
         append(byteCount: 2500)
-        journal.append(snapshot())
-        expectNil(journal.flush(now: now, into: &requests))
+        wal.append(snapshot())
+        expectNil(wal.flush(now: now, into: &requests))
         advance(milliseconds: 200)
         complete()
-        journal.segmentMade()
-        expect(journal.isFull)
-        expect(journal.flush(now: now, into: &requests), equals: 4)
+        wal.segmentMade()
+        expect(wal.isFull)
+        expect(wal.flush(now: now, into: &requests), equals: 4)
         // The first segment is free, while a new one is on its way that there is no room for.
         complete()
-        expect(!journal.isFull)
+        expect(!wal.isFull)
         append(byteCount: 9000)
-        expectNil(journal.flush(now: now, into: &requests))
-        journal.segmentRefused(now: now)
-        expect(journal.isFull && journal.lacksRoom)
+        expectNil(wal.flush(now: now, into: &requests))
+        wal.segmentRefused(now: now)
+        expect(wal.isFull && wal.lacksRoom)
         advance(milliseconds: 200)
         let isAskedFor = requests.contains { request in
-            if case .createSegment(_, journal.makeshiftByteCount) = request { true } else { false }
+            if case .createSegment(_, wal.makeshiftByteCount) = request { true } else { false }
         }
         expect(isAskedFor)
         complete()
-        journal.segmentMade()
-        expect(journal.flush(now: now, into: &requests), equals: 5)
+        wal.segmentMade()
+        expect(wal.flush(now: now, into: &requests), equals: 5)
     }
 
     @Test("a batch counts only once there was room for the head that names its segment")
     mutating func head() throws {
         append(byteCount: 7000)
-        _ = journal.flushMakingFiles(now: now, into: &requests)
+        _ = wal.flushMakingFiles(now: now, into: &requests)
         append(byteCount: 7000)
         complete()
-        let batch = try require(journal.flushMakingFiles(now: now, into: &requests))
+        let batch = try require(wal.flushMakingFiles(now: now, into: &requests))
         while let request = requests.first, !isHead(request) {
             requests.removeFirst()
-            journal.completed(into: &requests)
+            wal.completed(into: &requests)
         }
         let head = requests.removeFirst()
-        journal.headRefused(now: now)
+        wal.headRefused(now: now)
         // What was asked for behind it is done.
         complete()
-        expect(journal.isFull)
-        expect(journal.durableBatch, below: batch)
-        expect(!journal.canFlush)
+        expect(wal.isFull)
+        expect(wal.durableBatch, below: batch)
+        expect(!wal.canFlush)
         advance(milliseconds: 200)
         expect(requests, equals: [head])
-        expect(journal.isFull)
+        expect(wal.isFull)
         complete()
-        expect(!journal.isFull)
-        expect(journal.durableBatch, equals: batch)
-        expect(journal.canFlush)
+        expect(!wal.isFull)
+        expect(wal.durableBatch, equals: batch)
+        expect(wal.canFlush)
     }
 
     @Test(
@@ -263,46 +263,46 @@ struct FullDiskTests {
     func starts() throws {
         var disk = MemoryDisk(seed: 3)
         for start in 0..<50 as Range<UInt64> {
-            let recovery = try Journal.recover(
-                from: disk, settings: JournalSettings(segmentByteCount: 1 << 20), bootID: 1,
+            let recovery = try WriteAheadLog.recover(
+                from: disk, settings: WALSettings(segmentByteCount: 1 << 20), bootID: 1,
                 seed: start, now: now)
-            var (journal, now, requests) = (recovery.journal, now, [DiskRequest]())
+            var (wal, now, requests) = (recovery.wal, now, [DiskRequest]())
             expect(recovery.groups.map(\.group), equals: (start == 0 ? [] : [group]))
-            expect(recovery.report.damages.isEmpty)
+            expect(recovery.report.corruptions.isEmpty)
             if start == 0 {
-                journal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
+                wal.append(.groupCreated(group, ReplicaID(1), Configuration(voters: [])))
             }
             // Others take whatever room is left between two starts.
             var free = start == 0 ? 1 << 20 : 0
             // Some are killed when their segment is there, and nothing is in it yet.
             let isKilled = start % 3 == 2
             var hasSegment = false
-            for _ in 0..<100 where !journal.isOpen && !(isKilled && hasSegment) {
-                if journal.canFlush { _ = journal.flush(now: now, into: &requests) }
+            for _ in 0..<100 where !wal.isOpen && !(isKilled && hasSegment) {
+                if wal.canFlush { _ = wal.flush(now: now, into: &requests) }
                 while !requests.isEmpty {
                     let request = requests.removeFirst()
                     if case .trim(let segment, let offset) = request {
                         free += try disk.read(.segment(segment)).count - offset
                     }
                     if case .createSegment(_, let byteCount) = request {
-                        journal.completed(into: &requests)
+                        wal.completed(into: &requests)
                         guard byteCount <= free else {
-                            journal.segmentRefused(now: now)
+                            wal.segmentRefused(now: now)
                             continue
                         }
                         free -= byteCount
                         disk.execute(request)
-                        journal.segmentMade()
+                        wal.segmentMade()
                         hasSegment = true
                     } else {
                         disk.execute(request)
-                        journal.completed(into: &requests)
+                        wal.completed(into: &requests)
                     }
                 }
                 now.boot = now.boot.advanced(milliseconds: 200)
-                journal.tick(now: now, into: &requests)
+                wal.tick(now: now, into: &requests)
             }
-            let isOpen = journal.isOpen
+            let isOpen = wal.isOpen
             expect(isOpen || isKilled && hasSegment, "start \(start)")
         }
     }

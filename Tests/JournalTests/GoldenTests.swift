@@ -9,11 +9,11 @@ struct GoldenTests {
     private let now = Moment(
         boot: Instant(nanoseconds: 0x0102_0304), wallMilliseconds: 1_700_000_000_000)
 
-    private func journal() throws -> Journal {
-        try Journal.recover(
-            from: MemoryDisk(seed: 1), settings: JournalSettings(segmentByteCount: 4096),
+    private func wal() throws -> WriteAheadLog {
+        try WriteAheadLog.recover(
+            from: MemoryDisk(seed: 1), settings: WALSettings(segmentByteCount: 4096),
             bootID: 0xB007, seed: 7, now: now
-        ).journal
+        ).wal
     }
 
     private func configuration() -> Configuration {
@@ -23,27 +23,27 @@ struct GoldenTests {
     }
 
     /// The bytes of the writes that flushing these records, a batch each, leads to.
-    private func writes(_ batches: [[JournalRecord]]) throws -> [(Int, [UInt8])] {
-        var journal = try journal()
+    private func writes(_ batches: [[WALRecord]]) throws -> [(Int, [UInt8])] {
+        var wal = try wal()
         var writes: [(Int, [UInt8])] = []
         for records in batches {
-            for record in records { journal.append(record) }
+            for record in records { wal.append(record) }
             var requests: [DiskRequest] = []
-            _ = journal.flushMakingFiles(now: now, into: &requests)
+            _ = wal.flushMakingFiles(now: now, into: &requests)
             for case .write(_, let offset, let bytes, _) in requests {
                 writes.append((offset, bytes))
             }
             while !requests.isEmpty {
                 requests.removeFirst()
-                journal.completed(into: &requests)
+                wal.completed(into: &requests)
             }
         }
         return writes
     }
 
     /// The records of a batch that was written alone, without the batch's header.
-    private func recordBytes(_ record: JournalRecord) throws -> String {
-        let before: [JournalRecord] = [
+    private func recordBytes(_ record: WALRecord) throws -> String {
+        let before: [WALRecord] = [
             .groupCreated(group, ReplicaID(1), configuration()),
             .entry(group, entry(1, "a")), .entry(group, entry(2, "b")),
         ]
@@ -87,7 +87,7 @@ struct GoldenTests {
 
     @Test("a journal's head")
     func head() {
-        let bytes = JournalHead(journalID: 0x0102_0304_0506_0708, sequence: 9).encode()
+        let bytes = WALHead(walID: 0x0102_0304_0506_0708, sequence: 9).encode()
         expect(hexadecimal(bytes), equals: GoldenBytes.head)
     }
 
@@ -95,7 +95,7 @@ struct GoldenTests {
     func records() throws {
         let metadata = SnapshotMetadata(
             index: LogIndex(1), term: Term(5), configuration: configuration(), stamp: 0x1234)
-        let records: [JournalRecord] = [
+        let records: [WALRecord] = [
             .groupCreated(GroupID(9), ReplicaID(6), configuration()),
             .groupRemoved(group),
             .hardState(group, HardState(term: Term(5), vote: ReplicaID(2))),
@@ -116,42 +116,42 @@ struct GoldenTests {
 
     @Test("a checkpoint with everything in it, and an entry that is copied forward")
     func checkpoint() throws {
-        var journal = try Journal.recover(
+        var wal = try WriteAheadLog.recover(
             from: MemoryDisk(seed: 1),
-            settings: JournalSettings(
+            settings: WALSettings(
                 segmentByteCount: 4096, heldByteCount: 1000, carriedByteCount: 1000),
             bootID: 0xB007, seed: 7, now: now
-        ).journal
+        ).wal
         let busy = GroupID(4)
         let metadata = SnapshotMetadata(
             index: LogIndex(1), term: Term(5), configuration: configuration(), stamp: 0x1234)
-        for record: JournalRecord in [
+        for record: WALRecord in [
             .groupCreated(group, ReplicaID(1), configuration()),
             .hardState(group, HardState(term: Term(5), vote: ReplicaID(2))),
             .entry(group, entry(1, "a")), .snapshot(group, metadata),
             .entry(group, entry(2, "b")),
             .groupCreated(busy, ReplicaID(1), Configuration(voters: [])),
-        ] { journal.append(record) }
+        ] { wal.append(record) }
         var index: UInt64 = 0
         var found: [UInt8] = []
         for _ in 0..<20 {
             index += 1
             var large = entry(index, "")
             large.payload = SharedBytes([UInt8](repeating: 0, count: 2500))
-            journal.append(.entry(busy, large))
-            journal.append(
+            wal.append(.entry(busy, large))
+            wal.append(
                 .snapshot(
                     busy,
                     SnapshotMetadata(
                         index: LogIndex(index), term: Term(5),
                         configuration: Configuration(voters: []), stamp: 0)))
             var requests: [DiskRequest] = []
-            _ = journal.flushMakingFiles(now: now, into: &requests)
+            _ = wal.flushMakingFiles(now: now, into: &requests)
             while !requests.isEmpty {
                 if case .write(_, 0, let bytes, _) = requests.removeFirst() { found = bytes }
-                journal.completed(into: &requests)
+                wal.completed(into: &requests)
             }
-            if journal.segmentCount <= 3, index > 3 { break }
+            if wal.segmentCount <= 3, index > 3 { break }
         }
         expect(hexadecimal(found[168..<525]), equals: GoldenBytes.checkpoint)
     }
@@ -163,7 +163,7 @@ struct GoldenTests {
             "snapshot-00000003-0000000000000010.part", "suspect",
         ])
     func names(name: String) {
-        expect(JournalFile(name: name)?.name, equals: name)
+        expect(WALFile(name: name)?.name, equals: name)
     }
 
     @Test(
@@ -175,6 +175,6 @@ struct GoldenTests {
             "segment-+0000000000000ff.log",
         ])
     func foreignNames(name: String) {
-        expectNil(JournalFile(name: name))
+        expectNil(WALFile(name: name))
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @Suite("Reading entries back") struct LogPageTests {
     @Test("gives each live entry, through truncations, copies and crashes", arguments: 1...12)
     func liveEntries(seed: UInt64) throws {
-        var life = try JournalLife(seed: seed, options: .init(favouritePercent: 80))
+        var life = try WALLife(seed: seed, options: .init(favouritePercent: 80))
         var generator = SeededGenerator(seed: seed)
         var pageCount = 0
         for _ in 0..<40 {
@@ -15,7 +15,7 @@ import Testing
             for (group, model) in life.head.groups where model.quarantine == nil {
                 var rest = model.entries[...]
                 while let first = rest.first {
-                    var page = try require(life.journal.page(of: group, holding: first.index))
+                    var page = try require(life.wal.page(of: group, holding: first.index))
                     page.first = first.index
                     let expected = Array(rest.prefix(page.last - page.first + 1))
                     let file = try life.disk.read(.segment(page.range.segment))
@@ -33,13 +33,13 @@ import Testing
     }
 
     @Test("never reaches into a batch that is not written yet") func unwritten() throws {
-        var life = try JournalLife(seed: 1, options: .init(crashPercent: 0, favouritePercent: 80))
+        var life = try WALLife(seed: 1, options: .init(crashPercent: 0, favouritePercent: 80))
         for _ in 0..<4000 {
             try life.step()
             for case .write(let segment, let offset, _, _) in life.disk.queue {
                 for (group, model) in life.head.groups {
                     let ranges = model.entries.compactMap {
-                        life.journal.page(of: group, holding: $0.index)?.range
+                        life.wal.page(of: group, holding: $0.index)?.range
                     }
                     expect(
                         !ranges.contains { $0.segment == segment && $0.bytes.upperBound > offset })

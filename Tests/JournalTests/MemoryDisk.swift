@@ -6,11 +6,11 @@ import Primitives
 /// What is written goes to a cache. A sync stores it; until then the disk may store any sector at any
 /// time, in any order, and a power cut loses the others. A process that is killed loses nothing that was
 /// written.
-struct MemoryDisk: JournalDisk {
+struct MemoryDisk: WALDisk {
     static let sectorByteCount = 512
 
     struct Write {
-        var file: JournalFile
+        var file: WALFile
         var offset: Int
         var before: [UInt8]
         var after: [UInt8]
@@ -21,31 +21,31 @@ struct MemoryDisk: JournalDisk {
         var stored: [UInt8]
     }
 
-    private(set) var contents = SortedMap<JournalFile, File>()
+    private(set) var contents = SortedMap<WALFile, File>()
     /// Files whose removal may not have reached the directory on disk.
-    private var removed = SortedMap<JournalFile, [UInt8]>()
+    private var removed = SortedMap<WALFile, [UInt8]>()
     private(set) var queue: [DiskRequest] = []
     /// Files that can't be read for now.
-    var unreadable: [JournalFile] = []
+    var unreadable: [WALFile] = []
     /// Whether they can only be read by others, and nothing is wrong with them.
     var isForbidden = false
     /// Whether their beginnings can be read all the same.
     var hasReadableBeginnings = false
-    /// Files that are known to be damaged: they must not be recycled.
-    var condemned: [JournalFile] = []
+    /// Files that are known to be corrupt: they must not be recycled.
+    var condemned: [WALFile] = []
     /// Segments that have given blocks back: on a full disk they can't be written over.
-    private var trimmed: [JournalFile] = []
+    private var trimmed: [WALFile] = []
     /// The newest writes, oldest first, and what they replaced.
     private(set) var writes: [Write] = []
     var generator: SeededGenerator
 
     init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
 
-    func files() throws(DiskFailure) -> [JournalFile] { contents.keys }
+    func files() throws(DiskFailure) -> [WALFile] { contents.keys }
 
-    func hasAllBlocks(_ file: JournalFile) -> Bool { !trimmed.contains(file) }
+    func hasAllBlocks(_ file: WALFile) -> Bool { !trimmed.contains(file) }
 
-    func read(_ file: JournalFile) throws(DiskFailure) -> [UInt8] {
+    func read(_ file: WALFile) throws(DiskFailure) -> [UInt8] {
         guard !unreadable.contains(file) else {
             throw DiskFailure(
                 operation: "read \(file)", code: isForbidden ? 13 : 5, isDamage: !isForbidden)
@@ -58,7 +58,7 @@ struct MemoryDisk: JournalDisk {
 
     /// Gives less than it is asked for, so that segments are met whose beginning is not enough.
     func beginning(
-        of file: JournalFile, byteCount: Int
+        of file: WALFile, byteCount: Int
     ) throws(DiskFailure) -> FileBeginning {
         var disk = self
         if hasReadableBeginnings { disk.unreadable = [] }
@@ -74,12 +74,12 @@ struct MemoryDisk: JournalDisk {
         requests.removeAll()
     }
 
-    /// Does all that a journal asks for, until it asks for nothing more.
-    mutating func carryOut(_ requests: inout [DiskRequest], of journal: inout Journal) {
+    /// Does all that a WAL asks for, until it asks for nothing more.
+    mutating func carryOut(_ requests: inout [DiskRequest], of wal: inout WriteAheadLog) {
         accept(&requests)
         while !queue.isEmpty {
             _ = step()
-            journal.completed(into: &requests)
+            wal.completed(into: &requests)
             accept(&requests)
         }
     }
@@ -97,7 +97,7 @@ struct MemoryDisk: JournalDisk {
     }
 
     /// Whether the file is on its way to be removed.
-    func isRemoving(_ file: JournalFile) -> Bool { queue.contains(.remove(file)) }
+    func isRemoving(_ file: WALFile) -> Bool { queue.contains(.remove(file)) }
 
     /// Executes the oldest request.
     mutating func step() -> DiskRequest {
@@ -149,7 +149,7 @@ struct MemoryDisk: JournalDisk {
 
     /// Writes each sector that the bytes touch with a chance, which is certain but in a crash.
     private mutating func write(
-        _ bytes: [UInt8], at offset: Int, to file: JournalFile, sectorPercent: Int
+        _ bytes: [UInt8], at offset: Int, to file: WALFile, sectorPercent: Int
     ) {
         guard var target = contents[file] else { preconditionFailure("\(file) is not there") }
         precondition(offset + bytes.count <= target.cached.count, "\(file) is too short")
@@ -167,14 +167,14 @@ struct MemoryDisk: JournalDisk {
         contents[file] = target
     }
 
-    private mutating func remember(_ bytes: [UInt8], at offset: Int, of file: JournalFile) {
+    private mutating func remember(_ bytes: [UInt8], at offset: Int, of file: WALFile) {
         guard let target = contents[file] else { return }
         let before = Array(target.cached[offset..<offset + bytes.count])
         writes.append(Write(file: file, offset: offset, before: before, after: bytes))
         if writes.count > 40 { writes.removeFirst() }
     }
 
-    private mutating func store(_ file: JournalFile) {
+    private mutating func store(_ file: WALFile) {
         guard let found = contents[file] else { preconditionFailure("\(file) is not there") }
         contents[file] = File(cached: found.cached, stored: found.cached)
     }
@@ -228,22 +228,22 @@ struct MemoryDisk: JournalDisk {
         }
     }
 
-    // MARK: Damage
+    // MARK: Corruption
 
     /// Turns bits over in what is on disk.
-    mutating func flip(_ file: JournalFile, at offset: Int, mask: UInt8) {
+    mutating func flip(_ file: WALFile, at offset: Int, mask: UInt8) {
         guard var found = contents[file] else { preconditionFailure("\(file) is not there") }
         found.cached[offset] ^= mask
         found.stored[offset] ^= mask
         contents[file] = found
     }
 
-    mutating func replace(_ file: JournalFile, with bytes: [UInt8]?) {
+    mutating func replace(_ file: WALFile, with bytes: [UInt8]?) {
         contents[file] = bytes.map { File(cached: $0, stored: $0) }
     }
 
     /// Puts bytes over what is on disk, as far as the file goes.
-    mutating func overwrite(_ file: JournalFile, at offset: Int, with bytes: [UInt8]) {
+    mutating func overwrite(_ file: WALFile, at offset: Int, with bytes: [UInt8]) {
         guard var found = contents[file], offset < found.cached.count else { return }
         let range = offset..<min(offset + bytes.count, found.cached.count)
         found.cached.replaceSubrange(range, with: bytes.prefix(range.count))
@@ -253,21 +253,21 @@ struct MemoryDisk: JournalDisk {
 }
 
 /// A disk that counts how often each file is read as a whole.
-final class CountingDisk: JournalDisk {
+final class CountingDisk: WALDisk {
     private let disk: MemoryDisk
-    private(set) var readCounts = SortedMap<JournalFile, Int>()
+    private(set) var readCounts = SortedMap<WALFile, Int>()
 
     init(_ disk: MemoryDisk) { self.disk = disk }
 
-    func files() throws(DiskFailure) -> [JournalFile] { try disk.files() }
+    func files() throws(DiskFailure) -> [WALFile] { try disk.files() }
 
-    func read(_ file: JournalFile) throws(DiskFailure) -> [UInt8] {
+    func read(_ file: WALFile) throws(DiskFailure) -> [UInt8] {
         readCounts[file] = (readCounts[file] ?? 0) + 1
         return try disk.read(file)
     }
 
     func beginning(
-        of file: JournalFile, byteCount: Int
+        of file: WALFile, byteCount: Int
     ) throws(DiskFailure) -> FileBeginning {
         let bytes = try disk.read(file)
         return FileBeginning(bytes: Array(bytes.prefix(byteCount)), fileByteCount: bytes.count)

@@ -3,7 +3,7 @@ import Expectations
 import Primitives
 import Testing
 
-extension JournalLife {
+extension WALLife {
     /// How many copied entries the first batch of a segment holds.
     static func carriedCount(_ bytes: [UInt8]) -> Int {
         guard case .valid(let header) = SegmentHeader.read(from: bytes) else { return 0 }
@@ -21,7 +21,7 @@ extension JournalLife {
 struct PropertyTests {
     @Test("keeps what is durable and nothing else", arguments: 0..<100 as Range<UInt64>)
     func keepsWhatIsDurable(seed: UInt64) throws {
-        var life = try JournalLife(seed: seed)
+        var life = try WALLife(seed: seed)
         try life.run(stepCount: 1500)
     }
 
@@ -29,10 +29,10 @@ struct PropertyTests {
         "keeps what is durable when one group is busy and the others lag",
         arguments: 0..<30 as Range<UInt64>)
     func copiesForward(seed: UInt64) throws {
-        var options = JournalLife.Options()
+        var options = WALLife.Options()
         options.favouritePercent = 97
         options.crashPercent = 1
-        var life = try JournalLife(seed: seed, options: options)
+        var life = try WALLife(seed: seed, options: options)
         try life.run(stepCount: 3000)
         expect(life.statistics.recycled, above: 0)
         expect(life.statistics.largestSegmentCount, below: 60)
@@ -40,11 +40,11 @@ struct PropertyTests {
 
     @Test("the lives reach what they are there to test")
     func reachesEverything() throws {
-        var total = JournalLife.Statistics()
+        var total = WALLife.Statistics()
         for seed in 0..<60 as Range<UInt64> {
-            var options = JournalLife.Options()
+            var options = WALLife.Options()
             options.favouritePercent = seed % 2 == 0 ? 20 : 97
-            var life = try JournalLife(seed: seed, options: options)
+            var life = try WALLife(seed: seed, options: options)
             try life.run(stepCount: 2000)
             total.add(life.statistics)
         }
@@ -62,12 +62,12 @@ struct PropertyTests {
     func findsLostVote() throws {
         var found = 0
         for seed in 0..<20 as Range<UInt64> {
-            var options = JournalLife.Options()
+            var options = WALLife.Options()
             options.fault = .voteLostOnRecycle
-            var life = try JournalLife(seed: seed, options: options)
+            var life = try WALLife(seed: seed, options: options)
             do {
                 try life.run(stepCount: 1500)
-            } catch let failure as JournalLife.Failure {
+            } catch let failure as WALLife.Failure {
                 expect(failure.description.contains("vote: nil"))
                 found += 1
             }
@@ -75,9 +75,9 @@ struct PropertyTests {
         expect(found, above: 10)
     }
 
-    private func damagedOptions(_ seed: UInt64) -> JournalLife.Options {
-        var options = JournalLife.Options()
-        options.damagePercent = 50
+    private func corruptOptions(_ seed: UInt64) -> WALLife.Options {
+        var options = WALLife.Options()
+        options.corruptionPercent = 50
         options.crashPercent = 3
         options.favouritePercent = seed % 3 == 0 ? 97 : 20
         if seed % 2 == 0 { options.durability = .sync }
@@ -87,16 +87,16 @@ struct PropertyTests {
     @Test(
         "whatever happens to the files, a group is as it was or quarantined",
         arguments: 0..<100 as Range<UInt64>)
-    func survivesDamage(seed: UInt64) throws {
-        var life = try JournalLife(seed: seed, options: damagedOptions(seed))
+    func survivesCorruption(seed: UInt64) throws {
+        var life = try WALLife(seed: seed, options: corruptOptions(seed))
         try life.run(stepCount: 1000)
     }
 
     @Test("the damaged lives reach what they are there to test")
-    func reachesDamage() throws {
-        var total = JournalLife.Statistics()
+    func reachesCorruption() throws {
+        var total = WALLife.Statistics()
         for seed in 0..<20 as Range<UInt64> {
-            var life = try JournalLife(seed: seed, options: damagedOptions(seed))
+            var life = try WALLife(seed: seed, options: corruptOptions(seed))
             try life.run(stepCount: 1000)
             total.add(life.statistics)
         }
@@ -112,12 +112,12 @@ struct PropertyTests {
     func findsRotTakenForTorn() throws {
         var found = 0
         for seed in 0..<20 as Range<UInt64> {
-            var options = damagedOptions(seed)
+            var options = corruptOptions(seed)
             options.fault = .rottenTakenForTorn
-            var life = try JournalLife(seed: seed, options: options)
+            var life = try WALLife(seed: seed, options: options)
             do {
                 try life.run(stepCount: 1000)
-            } catch is JournalLife.Failure {
+            } catch is WALLife.Failure {
                 found += 1
             }
         }
@@ -128,12 +128,12 @@ struct PropertyTests {
     func findsForgottenTruncation() throws {
         var found = 0
         for seed in 0..<20 as Range<UInt64> {
-            var options = JournalLife.Options()
+            var options = WALLife.Options()
             options.fault = .checkpointForgetsTruncation
-            var life = try JournalLife(seed: seed, options: options)
+            var life = try WALLife(seed: seed, options: options)
             do {
                 try life.run(stepCount: 1500)
-            } catch let failure as JournalLife.Failure {
+            } catch let failure as WALLife.Failure {
                 expect(failure.description.contains("with a log up to"))
                 found += 1
             }
@@ -143,11 +143,11 @@ struct PropertyTests {
 
     @Test("nothing useless is left behind after a restart", arguments: 0..<20 as Range<UInt64>)
     func leavesNothingBehind(seed: UInt64) throws {
-        var life = try JournalLife(seed: seed)
+        var life = try WALLife(seed: seed)
         try life.run(stepCount: 600)
         try life.crash(powerCut: seed % 2 == 0)
         try life.drain()
-        var expected: [JournalFile] = []
+        var expected: [WALFile] = []
         for (group, state) in life.head.groups {
             if let snapshot = state.snapshot { expected.append(.snapshot(group, snapshot.index)) }
         }
@@ -155,7 +155,7 @@ struct PropertyTests {
             if case .snapshot = $0 { true } else { false }
         }
         expect(snapshots, equals: expected)
-        expect(life.disk.contents.count - snapshots.count, equals: life.journal.fileCount + 1)
+        expect(life.disk.contents.count - snapshots.count, equals: life.wal.fileCount + 1)
         expect(life.disk.contents[.head] != nil)
     }
 
@@ -163,10 +163,10 @@ struct PropertyTests {
         "a clean stop is seen, and spares a replica its amnesia",
         arguments: [Durability.sync, .periodic])
     func stopsCleanly(durability: Durability) throws {
-        var options = JournalLife.Options()
+        var options = WALLife.Options()
         options.durability = durability
         options.crashPercent = 0
-        var life = try JournalLife(seed: 5, options: options)
+        var life = try WALLife(seed: 5, options: options)
         try life.run(stepCount: 500)
         try life.stopCleanly()
         try life.crash(powerCut: true)

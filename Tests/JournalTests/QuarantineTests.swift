@@ -3,7 +3,7 @@ import Expectations
 import Primitives
 import Testing
 
-/// A journal of groups that are written to by hand.
+/// A WAL of groups that are written to by hand.
 @Suite("Journal's quarantine")
 struct QuarantineTests {
     private static let now = Moment(boot: .zero, wallMilliseconds: 1_000_000)
@@ -13,13 +13,13 @@ struct QuarantineTests {
         file: .snapshot(GroupID(1), LogIndex(7)), offset: 3, byteCount: 4, what: "a bad block")
 
     private var disk = MemoryDisk(seed: 1)
-    private var journal: Journal
+    private var wal: WriteAheadLog
     private var indexes: [UInt64] = [0, 0, 0]
 
     init() throws {
-        journal = try Self.recover(disk).journal
+        wal = try Self.recover(disk).wal
         for group in [first, second] {
-            journal.append(
+            wal.append(
                 .groupCreated(
                     group, ReplicaID(UInt64(group.rawValue)), Configuration(voters: [])))
         }
@@ -28,23 +28,23 @@ struct QuarantineTests {
 
     private static func recover(
         _ disk: MemoryDisk, durability: Durability = .sync, bootID: UInt64 = 1
-    ) throws -> Journal.Recovery {
-        try Journal.recover(
+    ) throws -> WriteAheadLog.Recovery {
+        try WriteAheadLog.recover(
             from: disk,
-            settings: JournalSettings(segmentByteCount: 8192, durability: durability),
+            settings: WALSettings(segmentByteCount: 8192, durability: durability),
             bootID: bootID, seed: 2, now: now)
     }
 
     private mutating func flush() {
         var requests: [DiskRequest] = []
-        _ = journal.flushMakingFiles(now: Self.now, into: &requests)
-        disk.carryOut(&requests, of: &journal)
+        _ = wal.flushMakingFiles(now: Self.now, into: &requests)
+        disk.carryOut(&requests, of: &wal)
     }
 
     private mutating func append(to group: GroupID, byteCount: Int = 100) {
         let place = Int(group.rawValue)
         indexes[place] += 1
-        journal.append(
+        wal.append(
             .entry(
                 group,
                 LogEntry(
@@ -57,7 +57,7 @@ struct QuarantineTests {
         for _ in 0..<count * 4 {
             append(to: second, byteCount: 2000)
             disk.makeSnapshot(second, LogIndex(indexes[2]))
-            journal.append(
+            wal.append(
                 .snapshot(
                     second,
                     SnapshotMetadata(
@@ -67,13 +67,13 @@ struct QuarantineTests {
         }
     }
 
-    private mutating func restart() throws -> Journal.Recovery {
+    private mutating func restart() throws -> WriteAheadLog.Recovery {
         let recovery = try Self.recover(disk)
-        journal = recovery.journal
+        wal = recovery.wal
         return recovery
     }
 
-    private func quarantine(_ recovery: Journal.Recovery, _ group: GroupID) -> Quarantine? {
+    private func quarantine(_ recovery: WriteAheadLog.Recovery, _ group: GroupID) -> Quarantine? {
         recovery.groups.first { $0.group == group }?.quarantine
     }
 
@@ -81,25 +81,25 @@ struct QuarantineTests {
     mutating func quarantinedByHost() throws {
         append(to: first)
         flush()
-        journal.append(.quarantined(first, reason))
+        wal.append(.quarantined(first, reason))
         flush()
-        expect(journal.quarantine(of: first), equals: reason)
-        expect(journal.logByteCount(of: first), equals: 0)
+        expect(wal.quarantine(of: first), equals: reason)
+        expect(wal.logByteCount(of: first), equals: 0)
         for _ in 0..<3 {
             fillSegments(4)
-            expect(journal.segmentCount, atMost: 3)
+            expect(wal.segmentCount, atMost: 3)
             let recovery = try restart()
             expect(quarantine(recovery, first), equals: reason)
             expectNil(quarantine(recovery, second))
             expect(recovery.groups[0].replica, equals: ReplicaID(1))
             expect(recovery.groups[0].entries.isEmpty)
-            expect(recovery.report.damageLines.isEmpty)
+            expect(recovery.report.corruptionLines.isEmpty)
             // What comes late for it doesn't count.
             append(to: first)
             flush()
         }
-        journal.append(.groupRemoved(first))
-        journal.append(.groupCreated(first, ReplicaID(9), Configuration(voters: [])))
+        wal.append(.groupRemoved(first))
+        wal.append(.groupCreated(first, ReplicaID(9), Configuration(voters: [])))
         indexes[1] = 0
         append(to: first)
         flush()
@@ -116,12 +116,12 @@ struct QuarantineTests {
     }
 
     @Test("a replica that was made in the damage is not taken for the one before it")
-    mutating func madeInDamage() throws {
+    mutating func madeInCorruption() throws {
         append(to: first)
-        journal.append(.quarantined(second, reason))
+        wal.append(.quarantined(second, reason))
         flush()
-        journal.append(.groupRemoved(second))
-        journal.append(.groupCreated(second, ReplicaID(9), Configuration(voters: [])))
+        wal.append(.groupRemoved(second))
+        wal.append(.groupCreated(second, ReplicaID(9), Configuration(voters: [])))
         flush()
         append(to: first)
         flush()
@@ -135,12 +135,12 @@ struct QuarantineTests {
     }
 
     @Test("a group that was made behind the damage is sound, as long as the damage is found")
-    mutating func madeBehindDamage() throws {
+    mutating func madeBehindCorruption() throws {
         append(to: first)
         append(to: second)
         flush()
-        journal.append(.groupRemoved(second))
-        journal.append(.groupCreated(second, ReplicaID(5), Configuration(voters: [])))
+        wal.append(.groupRemoved(second))
+        wal.append(.groupCreated(second, ReplicaID(5), Configuration(voters: [])))
         indexes[2] = 0
         append(to: second)
         flush()
@@ -149,10 +149,10 @@ struct QuarantineTests {
             let recovery = try restart()
             expect(quarantine(recovery, first)?.file, equals: .segment(1))
             expectNil(quarantine(recovery, second))
-            // The damage may have held the end of replica 1, and the beginning of another one.
+            // The corruption may have held the end of replica 1, and the beginning of another one.
             expect(recovery.groups.map(\.replica), equals: [.unknown, ReplicaID(5)])
             expect(recovery.groups[1].entries.count, equals: Int(indexes[2]))
-            expect(recovery.report.damages.map(\.file), equals: [.segment(1)])
+            expect(recovery.report.corruptions.map(\.file), equals: [.segment(1)])
             expect(recovery.mayHaveLostGroups)
             append(to: second)
             flush()
@@ -162,9 +162,9 @@ struct QuarantineTests {
     @Test("a group whose first record is in the damage is named by what comes later")
     mutating func namedLater() throws {
         let third = GroupID(3)
-        journal.append(.groupCreated(third, ReplicaID(6), Configuration(voters: [])))
+        wal.append(.groupCreated(third, ReplicaID(6), Configuration(voters: [])))
         flush()
-        journal.append(.hardState(third, HardState(term: Term(2), vote: nil)))
+        wal.append(.hardState(third, HardState(term: Term(2), vote: nil)))
         flush()
         loseLastButOneBatch()
         for _ in 0..<3 {
@@ -189,8 +189,8 @@ struct QuarantineTests {
         expect(recovery.mayHaveLostGroups)
         flush()
         for group in [first, second] {
-            journal.append(.groupRemoved(group))
-            journal.append(.groupCreated(group, ReplicaID(8), Configuration(voters: [])))
+            wal.append(.groupRemoved(group))
+            wal.append(.groupCreated(group, ReplicaID(8), Configuration(voters: [])))
         }
         indexes = [0, 0, 0]
         for _ in 0..<2 {
@@ -198,18 +198,18 @@ struct QuarantineTests {
             recovery = try restart()
             expect(recovery.mayHaveLostGroups)
         }
-        journal.append(.lostGroupsSettled)
+        wal.append(.lostGroupsSettled)
         flush()
         for _ in 0..<2 {
             recovery = try restart()
             expect(!recovery.mayHaveLostGroups)
-            expect(!recovery.journal.mayHaveLostGroups)
+            expect(!recovery.wal.mayHaveLostGroups)
             fillSegments(4)
         }
     }
 
     @Test("a damaged segment is removed once nothing needs it, and never recycled")
-    mutating func removesDamagedSegment() throws {
+    mutating func removesCorruptSegment() throws {
         append(to: first)
         flush()
         append(to: first)
@@ -228,16 +228,16 @@ struct QuarantineTests {
             append(to: first, byteCount: 40)
             if indexes[1] % 20 == 0 { flush() }
         }
-        expect(journal.segmentCount, above: 3)
+        expect(wal.segmentCount, above: 3)
         disk.makeSnapshot(first, LogIndex(400))
-        journal.append(
+        wal.append(
             .snapshot(
                 first,
                 SnapshotMetadata(
                     index: LogIndex(400), term: Term(1), configuration: Configuration(voters: []),
                     stamp: 5)))
         flush()
-        expect(journal.segmentCount, atMost: 2)
+        expect(wal.segmentCount, atMost: 2)
         let recovery = try restart()
         expect(recovery.report.quarantined.isEmpty)
         expect(recovery.groups[0].snapshot?.index, equals: LogIndex(400))
@@ -250,13 +250,13 @@ struct QuarantineTests {
         append(to: first)
         flush()
         let recovery = try Self.recover(disk)
-        (journal, disk) = (recovery.journal, withoutBatch)
+        (wal, disk) = (recovery.wal, withoutBatch)
         try require(recovery.groups[0].entries.count == 1)
         try require(Self.recover(disk).groups[0].entries.isEmpty)
         flush()
         disk.crash(powerCut: true)
         let rebooted = try Self.recover(disk, bootID: 2)
-        expect(rebooted.report.damages.isEmpty)
+        expect(rebooted.report.corruptions.isEmpty)
         expect(rebooted.groups[0].entries, equals: recovery.groups[0].entries)
     }
 
@@ -264,18 +264,18 @@ struct QuarantineTests {
     mutating func removesSuspect() throws {
         disk.replace(.suspect, with: [])
         let recovery = try Self.recover(disk, durability: .periodic)
-        journal = recovery.journal
+        wal = recovery.wal
         expect(disk.contents[.suspect] != nil)
         flush()
         expectNil(disk.contents[.suspect])
         append(to: first)
         var requests: [DiskRequest] = []
-        _ = journal.flushMakingFiles(now: Self.now, into: &requests)
+        _ = wal.flushMakingFiles(now: Self.now, into: &requests)
         disk.accept(&requests)
         _ = disk.step()
         // The next failure of that kind makes the replicas amnesiac again, and that is kept.
         disk.replace(.suspect, with: [])
-        journal = try Self.recover(disk, durability: .periodic).journal
+        wal = try Self.recover(disk, durability: .periodic).wal
         flush()
         expectNil(disk.contents[.suspect])
         let after = try Self.recover(disk, durability: .periodic)

@@ -10,18 +10,18 @@ struct RecycledSegmentTests {
     private static let now = Moment(boot: .zero, wallMilliseconds: 1_000_000)
 
     private var disk = MemoryDisk(seed: 1)
-    private var journal: Journal
+    private var wal: WriteAheadLog
     private var lastIndex: UInt64 = 0
 
     init() throws {
-        journal = try Self.recover(disk).journal
-        journal.append(
+        wal = try Self.recover(disk).wal
+        wal.append(
             .groupCreated(Self.group, ReplicaID(1), Configuration(voters: [])))
     }
 
-    private static func recover(_ disk: MemoryDisk) throws -> Journal.Recovery {
-        try Journal.recover(
-            from: disk, settings: JournalSettings(segmentByteCount: 8192), bootID: 1, seed: 2,
+    private static func recover(_ disk: MemoryDisk) throws -> WriteAheadLog.Recovery {
+        try WriteAheadLog.recover(
+            from: disk, settings: WALSettings(segmentByteCount: 8192), bootID: 1, seed: 2,
             now: now)
     }
 
@@ -29,7 +29,7 @@ struct RecycledSegmentTests {
     private mutating func appendBatch() {
         for _ in 0..<3 {
             lastIndex += 1
-            journal.append(
+            wal.append(
                 .entry(
                     Self.group,
                     LogEntry(
@@ -39,7 +39,7 @@ struct RecycledSegmentTests {
                             repeating: UInt8(truncatingIfNeeded: lastIndex), count: 500)
                     )))
         }
-        journal.append(
+        wal.append(
             .snapshot(
                 Self.group,
                 SnapshotMetadata(
@@ -48,7 +48,7 @@ struct RecycledSegmentTests {
     }
 
     private mutating func execute(_ requests: inout [DiskRequest]) {
-        disk.carryOut(&requests, of: &journal)
+        disk.carryOut(&requests, of: &wal)
     }
 
     @Test("a torn batch never takes up intact records of an earlier one in the same place")
@@ -57,13 +57,13 @@ struct RecycledSegmentTests {
         for round in 0..<40 {
             var requests: [DiskRequest] = []
             if lastIndex > 0 {
-                journal.expectSnapshot(Self.group, LogIndex(lastIndex))
+                wal.expectSnapshot(Self.group, LogIndex(lastIndex))
                 disk.makeSnapshot(Self.group, LogIndex(lastIndex))
             }
             execute(&requests)
-            let before = JournalModel(try Self.recover(disk).groups)
+            let before = WALModel(try Self.recover(disk).groups)
             appendBatch()
-            _ = journal.flushMakingFiles(now: Self.now, into: &requests)
+            _ = wal.flushMakingFiles(now: Self.now, into: &requests)
             while let next = requests.first {
                 if case .write(let sequence, let offset, let bytes, _) = next, round > 20,
                     offset > 0
@@ -77,7 +77,7 @@ struct RecycledSegmentTests {
                 var one = [next]
                 disk.accept(&one)
                 _ = disk.step()
-                journal.completed(into: &requests)
+                wal.completed(into: &requests)
             }
         }
         expect(tornCount, above: 50)
@@ -85,7 +85,7 @@ struct RecycledSegmentTests {
 
     /// Leaves out each record alone, and each end of the batch: the worst that sectors could do.
     private func tear(
-        _ bytes: [UInt8], at offset: Int, of sequence: UInt64, before: JournalModel
+        _ bytes: [UInt8], at offset: Int, of sequence: UInt64, before: WALModel
     ) throws -> Int {
         let old = try disk.read(.segment(sequence))
         var whole = old
@@ -101,7 +101,7 @@ struct RecycledSegmentTests {
                 torn.replaceSubrange(record.offset..<end, with: old[record.offset..<end])
                 var copy = disk
                 copy.replace(.segment(sequence), with: torn)
-                expect(JournalModel(try Self.recover(copy).groups), equals: before)
+                expect(WALModel(try Self.recover(copy).groups), equals: before)
                 count += 1
             }
         }

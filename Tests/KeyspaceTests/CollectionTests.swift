@@ -283,19 +283,19 @@ private struct Pair: ~Copyable {
     @Test(
         "damaged records are refused, or make a value that can be written again", arguments: types,
         [6, 700])
-    func damage(type: ValueType, size: Int) throws {
+    func corruption(type: ValueType, size: Int) throws {
         var pair = Pair(type, size: size)
         while pair.model.count < size { pair.add() }
         // Without the record that ends the snapshot.
         let records = Array(snapshot(of: &pair.keyspace).dropLast(9))
         var refusedCount = 0
         for _ in 0..<300 {
-            var damaged = records
+            var corrupt = records
             let reach = pair.random.chance(percent: 50) ? min(40, records.count) : records.count
-            damaged[pair.random.below(reach)] ^= 1 << pair.random.below(8)
+            corrupt[pair.random.below(reach)] ^= 1 << pair.random.below(8)
             var keyspace = Keyspace(hashSecret: 1, isWhole: true)
             var place = keyspace.locate(key.span, now: 0)
-            guard (try? keyspace.restore(damaged, of: key.span, at: &place)) != nil else {
+            guard (try? keyspace.restore(corrupt, of: key.span, at: &place)) != nil else {
                 refusedCount += 1
                 continue
             }
@@ -305,8 +305,8 @@ private struct Pair: ~Copyable {
         }
         expect(refusedCount, above: 30)
         var place = pair.keyspace.locate(key.span, now: 0)
-        let early = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 2)
-        let late = try? pair.keyspace.restore(records, of: key.span, at: &place, level: 3)
+        let early = try? pair.keyspace.restore(records, of: key.span, at: &place, featureVersion: 2)
+        let late = try? pair.keyspace.restore(records, of: key.span, at: &place, featureVersion: 3)
         expect(early == nil && late == true)
     }
 }

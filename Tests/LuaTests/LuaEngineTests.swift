@@ -5,12 +5,12 @@ import RESP
 import Testing
 
 @Suite("Lua's engine") struct LuaEngineTests {
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Scripts")
 
     /// One script a line.
     private static func scripts(_ name: String) throws -> [String] {
-        try String(contentsOf: folder.appending(path: name), encoding: .utf8)
+        try String(contentsOf: directory.appending(path: name), encoding: .utf8)
             .split(separator: "\n").map(String.init)
     }
 
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// Where a script meets its limit follows from these numbers. Other ones need another apply level.
+    /// Where a script meets its limit follows from these numbers. Other ones need another feature version.
     @Test("counts the work that it always did") func work() throws {
         let used = LuaEngine { _, _ in true }
         var lines: [String] = []
@@ -79,7 +79,7 @@ import Testing
     }
 
     private func compare(_ lines: [String], withFile name: String) throws {
-        let file = Self.folder.appending(path: name)
+        let file = Self.directory.appending(path: name)
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
             try (lines.joined(separator: "\n") + "\n").write(
                 to: file, atomically: true, encoding: .utf8)

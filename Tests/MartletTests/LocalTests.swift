@@ -77,15 +77,15 @@ struct LocalTests {
 
     @Test("lays out folders with a secret that others can't read, and a configuration that loads")
     func layout() throws {
-        let folder = FileManager.default.temporaryDirectory
+        let directory = FileManager.default.temporaryDirectory
             .appending(path: "martlet-\(UUID().uuidString)").path
-        defer { try? FileManager.default.removeItem(atPath: folder) }
+        defer { try? FileManager.default.removeItem(atPath: directory) }
         let cluster = try LocalCluster(
-            new: folder, state: LocalState(basePort: 9000, nodeCount: 3, flags: []))
+            new: directory, state: LocalState(basePort: 9000, nodeCount: 3, flags: []))
         expect(cluster.report.nodes.map(\.state), equals: [.stopped, .stopped, .stopped])
-        let attributes = try FileManager.default.attributesOfItem(atPath: folder + "/secret")
+        let attributes = try FileManager.default.attributesOfItem(atPath: directory + "/secret")
         expect(attributes[.posixPermissions] as? Int, equals: 0o600)
-        let settings = try NodeSettings.load(file: folder + "/node-2/node.toml")
+        let settings = try NodeSettings.load(file: directory + "/node-2/node.toml")
         expect(settings.clusterListen.port, equals: 9001)
         expect(settings.cluster.seeds.map(\.port), equals: [19000, 19001, 19002])
         expect(settings.secret?.utf8.count, equals: 64)

@@ -57,7 +57,7 @@ struct ServeTests {
         expect(loop.raft.heartbeatMilliseconds, equals: 100)
         expect(loop.raft.electionMilliseconds, equals: 1000)
         expect(loop.raft.leaseMilliseconds, equals: 900)
-        expect(loop.journal.segmentByteCount, equals: 4 << 20)
+        expect(loop.wal.segmentByteCount, equals: 4 << 20)
         expect(loop.limits.snapshotLogByteCount, equals: 8 << 20)
     }
 
@@ -75,7 +75,7 @@ struct ServeTests {
     @Test(
         "ends with the status of what keeps it from starting",
         arguments: [
-            (StartError.folderInUse(path: "d", process: 1), ProcessStatus.folder),
+            (StartError.directoryInUse(path: "d", process: 1), ProcessStatus.directory),
             (.portTaken(listener: "peer", Address(host: "h", port: 1)), .unavailable),
             (.newerFormat(path: "d", ""), .badData), (.corrupt(path: "d", ""), .badData),
             (.identity(path: "d", ""), .badData),

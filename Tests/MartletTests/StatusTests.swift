@@ -49,8 +49,8 @@ struct FixedStatus: StatusSource {
         HistoryReport(milliseconds: 2000, nodes: [], slow: [], problems: [])
     }
     func metrics() -> String { "martlet_clients 1\n" }
-    func request(_ wish: ClusterWish) -> String? {
-        wish == .forget(NodeID(1)) ? nil : "node 2 can't leave"
+    func request(_ request: AdminRequest) -> String? {
+        request == .forget(NodeID(1)) ? nil : "node 2 can't leave"
     }
 }
 

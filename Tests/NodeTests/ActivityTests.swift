@@ -76,7 +76,7 @@ import Testing
         watch.takes(microseconds: 20_000)
         _ = rig.run([["GET", long]], on: client)
         rig.advance(milliseconds: 1100)
-        let slow = rig.homePosts.flatMap { message -> [SlowCommand] in
+        let slow = rig.controlPlanePosts.flatMap { message -> [SlowCommand] in
             if case .activity(let activity) = message { activity.slowCommands } else { [] }
         }
         expect(slow.map(\.key.count), equals: [64])
@@ -95,7 +95,7 @@ import Testing
         watch.takes(microseconds: 1)
         _ = rig.run(Array(repeating: ["PING"], count: 20), on: client)
         rig.advance(milliseconds: 1100)
-        let told = rig.homePosts.compactMap { message -> LoopActivity? in
+        let told = rig.controlPlanePosts.compactMap { message -> LoopActivity? in
             if case .activity(let activity) = message { activity } else { nil }
         }
         let slow = told.flatMap(\.slowCommands)
@@ -103,7 +103,7 @@ import Testing
         expect(slow.map { String(decoding: $0.key, as: UTF8.self) }.sorted(), equals: ["", "name"])
         expect(told.contains { $0.requestRate > 0 })
         rig.advance(milliseconds: 3000)
-        let later = rig.homePosts.compactMap { message -> LoopActivity? in
+        let later = rig.controlPlanePosts.compactMap { message -> LoopActivity? in
             if case .activity(let activity) = message { activity } else { nil }
         }
         expect(later.count, atLeast: told.count + 2)

@@ -8,8 +8,8 @@ import Topology
 
 @Suite("A node lets in") struct AdmissionTests {
     /// Three nodes, each of which was let in by the others.
-    private static func formed(seed: UInt64 = 1) throws -> HomeWorld {
-        let world = HomeWorld(seedCount: 3, seed: seed)
+    private static func formed(seed: UInt64 = 1) throws -> ControlPlaneWorld {
+        let world = ControlPlaneWorld(seedCount: 3, seed: seed)
         try world.startAll()
         world.run(milliseconds: 5_000)
         for index in 0..<3 {
@@ -21,12 +21,12 @@ import Topology
     }
 
     /// The machine's process ends, and the others notice.
-    private static func kill(_ index: Int, in world: HomeWorld) throws {
+    private static func kill(_ index: Int, in world: ControlPlaneWorld) throws {
         let (node, start) = (try require(world.node(index)), world.machines[index].starts.latest)
         world.kill(index)
         for other in 0..<3 where other != index {
-            world.act(on: other) { home, now, _ in
-                home.linkEnded(from: node, start, now: now.boot)
+            world.act(on: other) { controlPlane, now, _ in
+                controlPlane.linkEnded(from: node, start, now: now.boot)
             }
         }
     }
@@ -62,7 +62,7 @@ import Topology
                 $0.code == .staleDataDirectory
                     && $0.text.contains("martlet cluster replace \(node) NEW-ID")
             })
-        // What knows the folder only by a start that the copy has too can't tell. It hears of it as soon as the copy
+        // What knows the directory only by a start that the copy has too can't tell. It hears of it as soon as the copy
         // is told that it was refused.
         world.act(on: 2) { $0.refused(by: world.node(0) ?? NodeID(1), now: $1, into: &$2) }
         let refused = try require(world.status(2)?.warnings)
@@ -74,7 +74,7 @@ import Topology
     @Test("nobody while most other nodes take its folder for an old copy") func refusedByMost()
         throws
     {
-        let world = HomeWorld(seedCount: 5, seed: 1)
+        let world = ControlPlaneWorld(seedCount: 5, seed: 1)
         try world.startAll()
         world.run(milliseconds: 5_000)
         let nodes = try (0..<5).map { try require(world.node($0)) }
@@ -112,8 +112,8 @@ import Topology
             return admission
         }
         expect(admission(), equals: .refused(.otherProcess))
-        world.act(on: 0) { home, now, _ in
-            home.linkEnded(from: node, start, now: now.boot)
+        world.act(on: 0) { controlPlane, now, _ in
+            controlPlane.linkEnded(from: node, start, now: now.boot)
         }
         expect(admission(), equals: .undecided)
         world.run(milliseconds: 100)
@@ -127,7 +127,9 @@ import Topology
         var second = world.machines[2].starts
         second.begin(99)
         for peer in (1..<3).compactMap(world.node) {
-            world.act(on: 0) { $0.linkUp(peer, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
+            world.act(on: 0) {
+                $0.linkUp(peer, featureVersion: FeatureVersion.newest, now: $1, into: &$2)
+            }
         }
         func retry(seconds: Int) {
             for _ in 0..<seconds {
@@ -154,15 +156,15 @@ import Topology
             world.status(0)?.warnings.count { $0.code == .passwordMismatch } ?? -1
         }
         for isSame in [false, false, true, false] {
-            world.act(on: 0) { home, _, effects in
-                home.compared(password: isSame, with: node, into: &effects)
+            world.act(on: 0) { controlPlane, _, effects in
+                controlPlane.compared(password: isSame, with: node, into: &effects)
             }
             expect(warnings(), equals: (isSame ? 0 : 1))
         }
         expect(world.machines[0].warnings.count { $0.contains("security.password") }, equals: 2)
         let start = world.machines[2].starts.latest
-        world.act(on: 0) { home, now, _ in
-            home.linkEnded(from: node, start, now: now.boot)
+        world.act(on: 0) { controlPlane, now, _ in
+            controlPlane.linkEnded(from: node, start, now: now.boot)
         }
         expect(warnings(), equals: 0)
     }
@@ -176,8 +178,8 @@ import Topology
         }
         expect(world.machines[0].disconnected, equals: [node])
         let start = world.machines[2].starts.latest
-        world.act(on: 0) { home, now, _ in
-            home.linkEnded(from: node, start, now: now.boot)
+        world.act(on: 0) { controlPlane, now, _ in
+            controlPlane.linkEnded(from: node, start, now: now.boot)
         }
         expect(world.admission(of: 2, by: 0), equals: .refused(.contradiction))
         expect(
@@ -191,7 +193,7 @@ import Topology
     }
 
     @Test("no node with another secret; both sides name what is wrong") func otherSecret() throws {
-        let world = HomeWorld(seedCount: 3, seed: 2)
+        let world = ControlPlaneWorld(seedCount: 3, seed: 2)
         world.adjust(2) { $0.secret = 2 }
         try world.startAll()
         world.run(milliseconds: 1_000)
@@ -205,7 +207,7 @@ import Topology
     @Test("the original, while an old copy that is refused runs beside it") func originalReturns()
         throws
     {
-        let world = HomeWorld(seedCount: 3, extraCount: 1, seed: 4)
+        let world = ControlPlaneWorld(seedCount: 3, extraCount: 1, seed: 4)
         for index in 0..<3 { try world.start(index) }
         world.run(milliseconds: 8_000)
         let file = world.machines[2].file
@@ -218,7 +220,7 @@ import Topology
         try world.start(2)
         for _ in 0..<50 {
             world.act(on: 2) {
-                $0.linkUp(world.node(0) ?? NodeID(1), applyLevel: 1, now: $1, into: &$2)
+                $0.linkUp(world.node(0) ?? NodeID(1), featureVersion: 1, now: $1, into: &$2)
             }
             // A node with an old copy of its own refuses the original, wrongly.
             world.act(on: 2) { $0.refused(by: world.node(1) ?? NodeID(1), now: $1, into: &$2) }
@@ -226,7 +228,7 @@ import Topology
             world.act(on: 3) { $0.refused(by: world.node(0) ?? NodeID(1), now: $1, into: &$2) }
             world.run(milliseconds: 200)
         }
-        expect(world.machines[2].stop == nil && world.machines[2].home != nil)
+        expect(world.machines[2].stop == nil && world.machines[2].controlPlane != nil)
         guard case .clonedIdentity? = world.machines[3].stop else {
             Issue.record("the copy runs on: \(String(describing: world.machines[3].stop))")
             return
@@ -247,7 +249,9 @@ import Topology
             return world.machines[0].raftDatagrams.last == body
         }
         expect(sent([1]))
-        world.act(on: 0) { home, now, _ in home.linkEnded(from: third, start, now: now.boot) }
+        world.act(on: 0) { controlPlane, now, _ in
+            controlPlane.linkEnded(from: third, start, now: now.boot)
+        }
         expect(sent([2]), "the link may come back")
         world.run(milliseconds: 5_000)
         expect(!sent([3]), "its links ended long ago")

@@ -8,7 +8,7 @@ import Testing
 
 /// A few bytes of request must not be able to stop a node, or all replicas of a shard, by what they ask for.
 @Suite("Small requests for much") struct AmplificationTests {
-    private func founded(adjust: (inout LoopSettings) -> Void) throws -> LoopRig {
+    private func bootstrapped(adjust: (inout LoopSettings) -> Void) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)
         rig.found()
         return rig
@@ -24,7 +24,7 @@ import Testing
             ("COPY {a}s {a}t", "COPY {a}s {a}u", ":1\r\n"),
         ])
     func alone(first: String, second: String, reply: String) throws {
-        let rig = try founded { $0.proposalByteCount = 50_000 }
+        let rig = try bootstrapped { $0.proposalByteCount = 50_000 }
         let client = rig.connect()
         expect(rig.run([["SETRANGE", "{a}s", "60000", "x"]], on: client), equals: ":60001\r\n")
         let before = entryCount(rig)
@@ -38,7 +38,7 @@ import Testing
         "strings that have no room for what is added get entries of their own",
         arguments: [["APPEND", "{a}1"], ["SETRANGE", "{a}1", "60000"]])
     func copiedToGrow(command: [String]) throws {
-        let rig = try founded { $0.proposalByteCount = 50_000 }
+        let rig = try bootstrapped { $0.proposalByteCount = 50_000 }
         let client = rig.connect()
         let value = String(repeating: "v", count: 60_000)
         // More than the last granule of memory has room for.
@@ -61,7 +61,7 @@ import Testing
         arguments: [["SETRANGE", "60000", "x"], ["APPEND", String(repeating: "x", count: 20)]])
     func turns(command: [String]) throws {
         // 256 bytes cost as much as a command.
-        let rig = try founded { $0.applyBatchCommandCount = 100 }
+        let rig = try bootstrapped { $0.applyBatchCommandCount = 100 }
         let client = rig.connect()
         if command[0] == "APPEND" {
             let value = String(repeating: "v", count: 60_000)
@@ -85,7 +85,7 @@ import Testing
 
     @Test("a read that works much leaves the turn to the others, and nobody is left waiting")
     func sharedTurns() throws {
-        let rig = try founded { $0.turnWorkByteCount = 1 }
+        let rig = try bootstrapped { $0.turnWorkByteCount = 1 }
         let (greedy, other) = (rig.connect(), rig.connect())
         let texts = ["abcdefgh", "abxcdyefgzh"]
         _ = rig.run([["SET", "{a}1", texts[0]], ["SET", "{a}2", texts[1]]], on: greedy)
@@ -106,7 +106,7 @@ import Testing
 
     @Test("a walk over many keys lets others ask in between, and answers as if it had not")
     func walks() throws {
-        let rig = try founded { $0.turnWorkByteCount = 64 * 256 }
+        let rig = try bootstrapped { $0.turnWorkByteCount = 64 * 256 }
         let (greedy, other) = (rig.connect(), rig.connect())
         for number in 0..<2000 { rig.receive(resp(["SET", "{b}\(number)", "v"]), on: greedy) }
         rig.advance(milliseconds: 10)
@@ -121,7 +121,7 @@ import Testing
     }
 
     @Test("a pattern that would take long for each key is refused by name") func patterns() throws {
-        let rig = try founded { _ in }
+        let rig = try bootstrapped { _ in }
         let pattern = "*" + String(repeating: "?", count: 2000) + "*"
         let error =
             "-ERR the pattern is too long: its parts with '?' or '[' may match 1024 bytes at most\r\n"
@@ -139,7 +139,7 @@ import Testing
 
     @Test("reads that work much are not done together behind a write of their connection")
     func behindWrite() throws {
-        let rig = try founded { $0.applyBatchCommandCount = 20 }
+        let rig = try bootstrapped { $0.applyBatchCommandCount = 20 }
         let client = rig.connect()
         let text = String(repeating: "abcdefghij", count: 30)
         _ = rig.run([["SET", "{a}1", text], ["SET", "{a}2", "x" + text]], on: client)
@@ -159,7 +159,7 @@ import Testing
             "INCREX {a}f BYFLOAT 1 UBOUND 0", "COMMAND COUNT", "RANDOMKEY",
         ])
     func counted(line: String) throws {
-        let rig = try founded { $0.turnWorkByteCount = 1000 }
+        let rig = try bootstrapped { $0.turnWorkByteCount = 1000 }
         let client = rig.connect()
         let fields = (0..<200).flatMap { ["\($0)", ""] }
         let text = String(repeating: "v", count: 400)
@@ -182,7 +182,7 @@ import Testing
 
     @Test("an entry that takes long goes on in the next turn, and other shards come in between")
     func longEntry() throws {
-        let rig = try founded { $0.applyBatchCommandCount = 100 }
+        let rig = try bootstrapped { $0.applyBatchCommandCount = 100 }
         let (greedy, other) = (rig.connect(), rig.connect())
         rig.isDiskSlow = true
         let increments = Array(repeating: ["INCRBYFLOAT", "{a}", "1e4900"], count: 20)
@@ -205,7 +205,7 @@ import Testing
 
     @Test("between two commands of an entry what is done can be read, and no snapshot is taken")
     func betweenCommands() throws {
-        let rig = try founded { settings in
+        let rig = try bootstrapped { settings in
             settings.applyBatchCommandCount = 1
             settings.limits.snapshotLogByteCount = 0
         }
@@ -224,14 +224,14 @@ import Testing
         }
         expect(rig.takeReceived(writer.id).hasSuffix(":49\r\n:50\r\n"))
         expect(seen.hasPrefix("$1\r\n1\r\n$1\r\n2\r\n$1\r\n3\r\n"), "\(seen)")
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 1000)
         expect(again.run([["GET", "{a}"]], on: again.connect()), equals: "$2\r\n50\r\n")
     }
 
     @Test("a read behind a write of a partly applied entry doesn't see what comes after that entry")
     func behindPart() throws {
-        let rig = try founded { $0.applyBatchCommandCount = 1 }
+        let rig = try bootstrapped { $0.applyBatchCommandCount = 1 }
         let (client, other) = (rig.connect(), rig.connect())
         rig.isDiskSlow = true
         expect(rig.run(Array(repeating: ["INCR", "{a}"], count: 9), on: client), equals: "")
@@ -252,7 +252,7 @@ import Testing
 
     @Test("a client that waits for the rest of an entry is told when its replica is given up")
     func givenUp() throws {
-        let rig = try founded { $0.applyBatchCommandCount = 1 }
+        let rig = try bootstrapped { $0.applyBatchCommandCount = 1 }
         let client = rig.connect()
         rig.isDiskSlow = true
         expect(rig.run(Array(repeating: ["INCR", "{a}"], count: 3), on: client), equals: "")
@@ -266,7 +266,7 @@ import Testing
 
     @Test("an LCS with nothing looks at nothing, whatever it is compared with")
     func empty() throws {
-        let rig = try founded { $0.turnWorkByteCount = 1 }
+        let rig = try bootstrapped { $0.turnWorkByteCount = 1 }
         let client = rig.connect()
         _ = rig.run([["SET", "{a}1", "abcd"], ["HSET", "{a}h", "f", "v"]], on: client)
         let compared = [
@@ -280,7 +280,7 @@ import Testing
 
     @Test("a reply that is too long is an error, and what follows is answered", arguments: [0, 1])
     func replies(loop: Int) throws {
-        let rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()]) {
+        let rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()]) {
             $0.replyByteCount = 5000
         }
         rig.found()

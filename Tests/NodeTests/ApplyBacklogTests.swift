@@ -12,9 +12,11 @@ import Testing
     private static let script = ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "{b}n"]
 
     /// Commits three scripts, which only the nodes in `current` finish.
-    private func cluster(current: [Int], level: UInt16 = ApplyLevel.newest) throws -> ClusterRig {
+    private func cluster(current: [Int], featureVersion: UInt16 = FeatureVersion.newest) throws
+        -> ClusterRig
+    {
         let rig = try ClusterRig { _, settings in settings.inlineWork = 0 }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         rig.holdsJobs = true
         for _ in 0..<3 {
             _ = rig.run([Self.script], on: rig.connect(0))
@@ -103,12 +105,12 @@ import Testing
     @Test(
         "heartbeats carry the applied index from feature version 15",
         arguments: [14, 15] as [UInt16])
-    func format(level: UInt16) throws {
-        let rig = try cluster(current: [0, 1, 2], level: level)
+    func format(featureVersion: UInt16) throws {
+        let rig = try cluster(current: [0, 1, 2], featureVersion: featureVersion)
         var stated: [RaftMessage] = []
         rig.alters = { _, message in if message.appliedIndex > .zero { stated.append(message) } }
         rig.advance(milliseconds: 100)
-        expect(stated.isEmpty, equals: (level < 15))
+        expect(stated.isEmpty, equals: (featureVersion < 15))
         guard var message = stated.first else { return }
         var (long, short) = ([UInt8](), [UInt8]())
         message.encodeSized(into: &long)

@@ -5,7 +5,7 @@ import Testing
 
 /// Requests that come alone wait for the end of the turn.
 @Suite("Requests that come one by one") struct ArrivalTests {
-    private func founded() throws -> LoopRig {
+    private func bootstrapped() throws -> LoopRig {
         let rig = try LoopRig()
         rig.found()
         return rig
@@ -13,7 +13,7 @@ import Testing
 
     @Test("are served in their order at the end of the turn, whoever sent them")
     func order() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let clients = (0..<20).map { _ in rig.connect() }
         for client in clients { rig.receive(resp(["INCR", "n"]), on: client) }
         for client in clients { expect(rig.takeReceived(client.id).isEmpty) }
@@ -28,7 +28,7 @@ import Testing
 
     @Test("are followed by what came behind them in the same turn")
     func parts() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         rig.receive(resp(["SET", "a", "1"]), on: client)
         let rest = resp(["GET", "a"]) + resp(["ECHO", "x"])
@@ -40,7 +40,7 @@ import Testing
 
     @Test("are done though their client has gone in the same turn")
     func gone() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let (client, other) = (rig.connect(), rig.connect())
         rig.receive(resp(["SET", "a", "1"]), on: client)
         rig.disconnect(client)
@@ -49,7 +49,7 @@ import Testing
 
     @Test("have a pending reply meanwhile, so that no stop ends the connection before")
     func owed() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(rig.owesNothing(client))
         rig.receive(resp(["SET", "a", "1"]), on: client)
@@ -60,7 +60,7 @@ import Testing
 
     @Test("are not done for a client that takes the place of one that has gone")
     func reused() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let first = rig.connect()
         rig.receive(resp(["INCR", "a"]), on: first)
         rig.disconnect(first)

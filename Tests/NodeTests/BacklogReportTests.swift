@@ -62,13 +62,15 @@ import Testing
         loaded.backlog = backlog(quota: Backlog.Quota(usedByteCount: 7, limitByteCount: 9))
         for seconds in [nil, 0, 90] as [Int?] {
             loaded.backlog?.secondsUntilFull = seconds
-            let message = HomeMessage.activity(loaded)
+            let message = ControlPlaneMessage.activity(loaded)
             try expect(
-                HomeMessage(decoding: message.encode(for: ApplyLevel.queueReserve)), equals: message
+                ControlPlaneMessage(decoding: message.encode(for: FeatureVersion.queueReserve)),
+                equals: message
             )
             expect(
-                message.encode(for: ApplyLevel.queueReserve - 1),
-                equals: HomeMessage.activity(plain).encode(for: ApplyLevel.queueReserve - 1))
+                message.encode(for: FeatureVersion.queueReserve - 1),
+                equals: ControlPlaneMessage.activity(plain).encode(
+                    for: FeatureVersion.queueReserve - 1))
         }
     }
 

@@ -58,26 +58,26 @@ import Testing
     }
 
     @Test("are begun again when the file is gone or damaged", arguments: [false, true])
-    func damaged(isDamaged: Bool) throws {
+    func corrupt(isCorrupt: Bool) throws {
         let rig = try Self.cluster()
         let client = rig.connect(0)
         let shard = Self.numbers(rig.run([["BACKUP.SHARD", Self.slot]], on: client))
         let first = try Self.beginning(shard[1], rig, client)
-        if isDamaged {
+        if isCorrupt {
             expect(rig.changeSnapshots(on: 0) { $0[1500] ^= 8 })
         } else {
             expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
             _ = try Self.beginning(first.index + 1, rig, client)
             rig.advance(milliseconds: 1000)
         }
-        // Damage shows when a whole block has been read.
+        // Corruption shows when a whole block has been read.
         let refusal = stride(from: 1024, to: first.byteCount, by: 1024).first { offset in
             rig.run([["BACKUP.READ", Self.slot, "\(first.index)", "\(offset)"]], on: client)
                 .hasPrefix("-NOSNAPSHOT")
         }
         expect(refusal != nil)
         _ = try Self.beginning(first.index, rig, client)
-        expect(rig.counters(0).damagedSnapshots, equals: (isDamaged ? 1 : 0))
+        expect(rig.counters(0).corruptSnapshots, equals: (isCorrupt ? 1 : 0))
     }
 
     @Test("are for clients of the cluster listener, and need what they say") func refused() throws {

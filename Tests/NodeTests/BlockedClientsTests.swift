@@ -8,7 +8,7 @@ import Testing
 
 @Suite("The schedule of blocked clients") final class BlockedClientsTests {
     private var blocked = BlockedClients()
-    private var queue = WaiterQueue()
+    private var queue = BlockedClientQueue()
     private let shard = ShardIndex(0)
 
     private func block(_ number: UInt64, isRead: Bool = true, for milliseconds: Int64)

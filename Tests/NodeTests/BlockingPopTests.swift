@@ -80,13 +80,15 @@ import Topology
         expect(replies(clients), equals: ["", "*-1"])
     }
 
-    @Test("no command reaches the log while a node may not know it") func level() {
-        rig.link(applyLevel: ApplyLevel.collections - 1)
+    @Test("no command reaches the log while a node may not know it") func featureVersion() {
+        rig.link(featureVersion: FeatureVersion.collections - 1)
         expect(ask("RPUSH a x").hasPrefix("-ERR level 3 is needed for 'rpush'"))
         expect(ask("MULTI; SET a 1; SADD b x; EXEC").contains("-EXECABORT"))
-        // The cluster has the level before its shards have it.
-        let levels = (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: 3) }
-        rig.propose(.setLevels(levels))
+        // The cluster has the feature version before its shards have it.
+        let featureVersions = (0..<3).map {
+            NodeFeatureVersion(node: ClusterRig.nodeID($0), featureVersion: 3)
+        }
+        rig.propose(.setFeatureVersions(featureVersions))
         let client = rig.connect(0, .plain)
         var reply = ask("RPUSH a x", on: client)
         rig.advance(milliseconds: 200)

@@ -9,7 +9,7 @@ import Testing
 @Suite("Streams and locks that have most to do") struct BusyKeyTests {
     /// What the loops have told last.
     private func told(by rig: LoopRig, loops: Int) -> [BusyKeys] {
-        rig.homePosts.compactMap { message in
+        rig.controlPlanePosts.compactMap { message in
             if case .activity(let activity) = message { activity.busyKeys } else { nil }
         }.suffix(loops)
     }
@@ -20,8 +20,8 @@ import Testing
 
     @Test("are found on all loops, the partitions of a stream as one, and after a restart")
     func search() throws {
-        let folders = [MemoryFolder(), MemoryFolder()]
-        var rig = try LoopRig(folders: folders) { $0.plainDatabaseZero = .sharded }
+        let directories = [MemoryDirectory(), MemoryDirectory()]
+        var rig = try LoopRig(directories: directories) { $0.plainDatabaseZero = .sharded }
         rig.found()
         let client = rig.connect(.plain)
         let waiting = rig.connect(.plain)
@@ -56,7 +56,7 @@ import Testing
             expect(found.streams.map { $0.pendingCount > 0 }, equals: [true, false])
             expect(found.locks.map(\.name), equals: [name("lock")])
             expect(found.locks.map(\.holderCount), equals: [1])
-            rig = try LoopRig(folders: folders)
+            rig = try LoopRig(directories: directories)
         }
     }
 

@@ -11,11 +11,12 @@ import Testing
     private static let push = ["RPUSH", "q", "job"]
     private static let job = "*2\r\n$1\r\nq\r\n$3\r\njob\r\n"
 
-    private static func cluster(loops: Int = 1, level: UInt16 = ApplyLevel.newest) throws
+    private static func cluster(loops: Int = 1, featureVersion: UInt16 = FeatureVersion.newest)
+        throws
         -> ClusterRig
     {
         let rig = try ClusterRig(count: 4, spareCount: 1, loops: loops)
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         return rig
     }
 
@@ -163,7 +164,7 @@ import Testing
 
     @Test("nodes of an earlier release send no keepalives, and keep their waits")
     func earlierRelease() throws {
-        let rig = try Self.cluster(level: ApplyLevel.users)
+        let rig = try Self.cluster(featureVersion: FeatureVersion.users)
         expect(rig.run([Self.pop], on: rig.connect(1, .plain)), equals: "")
         let (index, byteCount) = (rig.inspect(0)?.appliedIndex, rig.bulkByteCount)
         rig.advance(milliseconds: 1500)

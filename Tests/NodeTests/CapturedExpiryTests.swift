@@ -8,12 +8,14 @@ import Testing
 
 @Suite("Captured expiry of fields and members") struct CapturedExpiryTests {
     /// A shard with one stream for each limit, named after it, that captures all keys.
-    private func makeMachine(limits: Int..., level: UInt16 = ApplyLevel.capturedElements)
+    private func makeMachine(
+        limits: Int..., featureVersion: UInt16 = FeatureVersion.capturedElements
+    )
         -> StateMachine
     {
         let machine = StateMachine(kind: .shard)
         machine.makeReady(hashSecret: 7, slots: ServedSlots())
-        machine.level = level
+        machine.featureVersion = featureVersion
         for limit in limits {
             let key = Array("\(limit)".utf8)
             var place = machine.keyspace.locate(key.span, now: 0)
@@ -122,8 +124,8 @@ import Testing
     }
 
     @Test("an earlier feature version names nothing")
-    func earlierLevel() {
-        let machine = makeMachine(limits: 100, level: ApplyLevel.capturedElements - 1)
+    func earlierFeatureVersion() {
+        let machine = makeMachine(limits: 100, featureVersion: FeatureVersion.capturedElements - 1)
         setField("a", "1", until: 10, on: machine)
         machine.expireStep(now: 50, index: LogIndex(1), limit: 100)
         expect(events(ofLimit: 100, on: machine), equals: ["hexpired h", "del h"])

@@ -71,21 +71,22 @@ private func at(_ seconds: Int) -> Instant { Instant.zero.advanced(milliseconds:
     @Test("is sent only to peers that can read it", arguments: [nil, 3])
     func wire(seconds: Int?) throws {
         let progress = CatchUpProgress(.receivingSnapshot, done: 1, total: 2, seconds: seconds)
-        let plain = HomeMessage.condition([], isSlow: false, memory: nil)
-        let message = HomeMessage.condition([], isSlow: false, memory: nil, progress: progress)
+        let plain = ControlPlaneMessage.condition([], isSlow: false, memory: nil)
+        let message = ControlPlaneMessage.condition(
+            [], isSlow: false, memory: nil, progress: progress)
         let amounts: [UInt8] = [2, 3, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0]
         let estimate: [UInt8] = seconds == nil ? [255, 255, 255, 255] : [3, 0, 0, 0]
         expect(message.encode(), equals: plain.encode() + amounts + estimate)
-        try expect(HomeMessage(decoding: message.encode()), equals: message)
-        expect(message.encode(for: ApplyLevel.longCommands - 1), equals: plain.encode())
+        try expect(ControlPlaneMessage(decoding: message.encode()), equals: message)
+        expect(message.encode(for: FeatureVersion.longCommands - 1), equals: plain.encode())
     }
 
     @Test("reports a copied data directory only to peers that know the flag") func copyFlag() throws
     {
-        let plain = HomeMessage.condition([], isSlow: false, memory: nil)
-        let message = HomeMessage.condition([], isSlow: false, memory: nil, isCopy: true)
+        let plain = ControlPlaneMessage.condition([], isSlow: false, memory: nil)
+        let message = ControlPlaneMessage.condition([], isSlow: false, memory: nil, isCopy: true)
         expect(message.encode(), equals: plain.encode() + [8])
-        try expect(HomeMessage(decoding: message.encode()), equals: message)
-        expect(message.encode(for: ApplyLevel.failover - 1), equals: plain.encode())
+        try expect(ControlPlaneMessage(decoding: message.encode()), equals: message)
+        expect(message.encode(for: FeatureVersion.failover - 1), equals: plain.encode())
     }
 }

@@ -146,7 +146,7 @@ import Testing
         expect(retained > 0 && rig.retainedByteCount(0) == 0)
         rig.holdsLogReads = false
         expectCatchUp(rig, snapshots: 1)
-        expect(rig.counters(0).damagedLogReads, equals: 0)
+        expect(rig.counters(0).corruptLogReads, equals: 0)
     }
 
     @Test("follows a single slow snapshot under steady writes") func afterSnapshot() throws {

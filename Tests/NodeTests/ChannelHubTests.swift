@@ -14,9 +14,9 @@ import Testing
         "0",
     ]
 
-    private func makeRig(level: UInt16 = ApplyLevel.newest) throws -> ClusterRig {
+    private func makeRig(featureVersion: UInt16 = FeatureVersion.newest) throws -> ClusterRig {
         let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         rig.advance(milliseconds: 300)
         rig.lead(1, group: 2)
         rig.advance(milliseconds: 300)
@@ -50,12 +50,12 @@ import Testing
         expect(rig.run([script], on: writer), equals: ":3\r\n")
     }
 
-    /// Below ``ApplyLevel/loggedMessages``, it still acknowledges subscriptions and sends their counts to mirrors.
+    /// Below ``FeatureVersion/loggedMessages``, it still acknowledges subscriptions and sends their counts to mirrors.
     @Test(
         "new subscriptions don't keep a deposed hub's subscribers connected",
-        arguments: [ApplyLevel.loggedMessages - 1, ApplyLevel.newest])
-    func deposedHub(level: UInt16) throws {
-        let rig = try makeRig(level: level)
+        arguments: [FeatureVersion.loggedMessages - 1, FeatureVersion.newest])
+    func deposedHub(featureVersion: UInt16) throws {
+        let rig = try makeRig(featureVersion: featureVersion)
         rig.lead(0, group: 2)
         let subscriber = client(of: rig, node: 0, "SUBSCRIBE", "a")
         expect(rig.run([script], on: client(of: rig, node: 0, "SELECT", "9")), equals: ":1\r\n")
@@ -97,7 +97,7 @@ import Testing
     @Test("a subscriber stays connected through the upgrade, and misses nothing") func upgrade()
         throws
     {
-        let rig = try makeRig(level: ApplyLevel.channelHub - 1)
+        let rig = try makeRig(featureVersion: FeatureVersion.channelHub - 1)
         let (subscriber, writer) = (
             client(of: rig, node: 2, "SUBSCRIBE", "a"), rig.connect(2, .plain)
         )

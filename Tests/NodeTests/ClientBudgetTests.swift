@@ -129,8 +129,10 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
 
     @Test("renews its hold on leaders' replies, and releases it once") func asking() {
         var holds = ReplyHolds()
-        let wishes = [(0, false), (1, true), (100, true), (101, true), (102, false), (900, false)]
-        let told = wishes.filter { holds.update(wantsHold: $0.1, now: at($0.0)) }
+        let requests = [
+            (0, false), (1, true), (100, true), (101, true), (102, false), (900, false),
+        ]
+        let told = requests.filter { holds.update(wantsHold: $0.1, now: at($0.0)) }
         expect(told.map(\.0), equals: [1, 101, 102])
         expect(holds.isIdle)
     }

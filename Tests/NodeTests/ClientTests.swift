@@ -6,8 +6,8 @@ import Testing
 @testable import NodeProtocol
 
 @Suite("CLIENT") struct ClientTests {
-    private func founded(loops: Int = 1) throws -> LoopRig {
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() })
+    private func bootstrapped(loops: Int = 1) throws -> LoopRig {
+        let rig = try LoopRig(directories: (0..<loops).map { _ in MemoryDirectory() })
         rig.found()
         // Those of the first loop are other generations than those of the others, so that the rig can tell
         // connections of different loops apart.
@@ -40,7 +40,7 @@ import Testing
 
     @Test("ids carry the node's number, and differ between loops", arguments: [1, 3])
     func ids(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let ids = (0..<9).compactMap { UInt64(id(rig, rig.connect(loop: $0 % loops))) }
         expect(Set(ids).count, equals: 9)
         // The replica of group 0 that the rig's only node has.
@@ -49,7 +49,7 @@ import Testing
 
     @Test("LIST tells of the clients of every loop", arguments: [1, 2]) func list(loops: Int) throws
     {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let first = rig.connect()
         let second = rig.connect(loop: loops - 1)
         _ = rig.run([["CLIENT", "SETNAME", "other"], ["CLIENT", "NO-EVICT", "ON"]], on: second)
@@ -67,7 +67,7 @@ import Testing
 
     @Test("KILL closes others at once, and the one that asks behind its reply", arguments: [1, 2])
     func kill(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let killer = rig.connect()
         let victims = (0..<3).map { rig.connect(loop: $0 % loops) }
         let victim = id(rig, victims[1])
@@ -86,7 +86,7 @@ import Testing
     }
 
     @Test("KILL's old form answers OK, and is about the asker too") func killOldForm() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let killer = rig.connect()
         expect(
             rig.run([["CLIENT", "KILL", "127.0.0.1:6"]], on: killer),
@@ -121,7 +121,7 @@ import Testing
 
     @Test("PAUSE holds back commands of every loop for its time", arguments: [1, 2])
     func pause(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let other = rig.connect()
         let client = rig.connect(loop: loops - 1)
         expect(rig.run([["CLIENT", "PAUSE", "1000", "WRITE"]], on: other), equals: "+OK\r\n")
@@ -150,7 +150,7 @@ import Testing
 
     @Test("a read that a pause of all held back does not wait for a later pause of writes")
     func narrowerPause() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let other = rig.connect()
         let client = rig.connect()
         // The second pause is held back by the first, and begins when that is over.
@@ -167,7 +167,7 @@ import Testing
 
     @Test("REPLY mutes what it is about and nothing else", arguments: [1, 2])
     func replies(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         // Those of the other loop's shard, and of a disk that is slow, come later.
         rig.isDiskSlow = true
@@ -193,7 +193,7 @@ import Testing
     }
 
     @Test("what there is not is refused, not left open") func refusals() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(
             rig.run(

@@ -105,7 +105,7 @@ import Topology
 
     @Test("commands that an older release would ignore are refused") func olderRelease() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.clusterWideControls - 1)
+        rig.link(featureVersion: FeatureVersion.clusterWideControls - 1)
         let client = rig.connect(1, .plain)
         expect(rig.run([["CLIENT", "PAUSE", "100"]], on: client).contains("cluster port"))
         expect(rig.run([["CLIENT", "UNPAUSE"]], on: client), equals: "+OK\r\n")

@@ -25,9 +25,9 @@ final class ClusterRig {
     }
 
     private struct Machine {
-        /// For each loop its journal's folder, its core (none while the node is down), its disk
+        /// For each loop its WAL's directory, its core (none while the node is down), its disk
         /// requests and what its clients have received.
-        let folders: [MemoryFolder]
+        let directories: [MemoryDirectory]
         var boxes: [Box] = []
         var waiting: [[DiskRequest]] = []
         var waitingSnapshots: [[SnapshotRequest]] = []
@@ -72,7 +72,7 @@ final class ClusterRig {
     var holdsLogReads = false
     /// The same for what replicas read to rebuild their own state.
     var holdsLoads = false
-    var loads: (JournalFile, [UInt8]) -> [UInt8] = { $1 }
+    var loads: (WALFile, [UInt8]) -> [UInt8] = { $1 }
     /// Changes what is read from a WAL. With `nil`, followers that are behind the entry cache need snapshots.
     var readsLog: ([UInt8]) -> [UInt8]? = { $0 }
     private(set) var jobCount = 0
@@ -87,7 +87,7 @@ final class ClusterRig {
     ///   - count: How many nodes there are.
     ///   - spareCount: How many of them, the last ones, have no shards.
     ///   - loops: How many loops each of them has.
-    ///   - segmentByteCount: The size of a journal's segments.
+    ///   - segmentByteCount: The size of a WAL's segments.
     ///   - adjust: Changes a node's settings.
     /// - Throws: What the start of a node throws.
     init(
@@ -99,7 +99,7 @@ final class ClusterRig {
         self.spareCount = spareCount
         self.segmentByteCount = segmentByteCount
         for _ in 0..<count {
-            machines.append(Machine(folders: (0..<loops).map { _ in MemoryFolder() }))
+            machines.append(Machine(directories: (0..<loops).map { _ in MemoryDirectory() }))
         }
         for node in machines.indices { try start(node) }
         found()
@@ -115,25 +115,25 @@ final class ClusterRig {
     /// - Throws: What the start of a node throws.
     func start(_ node: Int, crashes: [CrashMark] = []) throws {
         startCount += 1
-        let journal = JournalSettings(
+        let wal = WALSettings(
             segmentByteCount: segmentByteCount, durability: .sync)
-        machines[node].waiting = machines[node].folders.map { _ in [] }
-        machines[node].waitingSnapshots = machines[node].folders.map { _ in [] }
-        machines[node].received = machines[node].folders.map { _ in SortedMap() }
-        for (loop, folder) in machines[node].folders.enumerated() {
-            var settings = LoopSettings(nodeID: Self.nodeID(node), journal: journal)
+        machines[node].waiting = machines[node].directories.map { _ in [] }
+        machines[node].waitingSnapshots = machines[node].directories.map { _ in [] }
+        machines[node].received = machines[node].directories.map { _ in SortedMap() }
+        for (loop, directory) in machines[node].directories.enumerated() {
+            var settings = LoopSettings(nodeID: Self.nodeID(node), wal: wal)
             settings.loopIndex = loop
             settings.loopCount = loopCount
             settings.unknownMilliseconds = 60_000
             adjust(node, &settings)
             plainDatabaseZero = settings.plainDatabaseZero
-            let recovery = try Journal.recover(
-                from: folder, settings: journal, deferral: .ofShards, bootID: 1, seed: startCount,
+            let recovery = try WriteAheadLog.recover(
+                from: directory, settings: wal, deferral: .ofShards, bootID: 1, seed: startCount,
                 now: now)
             machines[node].boxes.append(
                 Box(
                     try LoopCore(
-                        settings: settings, recovery: recovery, disk: folder, crashes: crashes,
+                        settings: settings, recovery: recovery, disk: directory, crashes: crashes,
                         bootID: 1, seed: startCount, now: now)))
         }
         for box in machines[node].boxes { box.core.start(now: now) }
@@ -166,15 +166,15 @@ final class ClusterRig {
         }
         for (node, member) in members.enumerated() {
             core(node).core.received(
-                .hostDirectory(member.replica, Configuration(voters: members)), from: .home,
+                .hostMetadata(member.replica, Configuration(voters: members)), from: .controlPlane,
                 now: now)
         }
         advance(milliseconds: 3000)
         propose(
             .createCluster(
-                ClusterFounding(
+                ClusterBootstrap(
                     clusterID: ClusterID(9), name: "rig", hashSecret: 11,
-                    replicationFactor: UInt8(members.count), founders: members,
+                    replicationFactor: UInt8(members.count), initialMembers: members,
                     plainDatabaseZero: plainDatabaseZero)))
         for node in machines.indices {
             let address = Address(host: "node\(node)", port: 7000)
@@ -198,19 +198,22 @@ final class ClusterRig {
     }
 
     /// Lets the nodes forward requests of standalone clients to each other, and use what they all know.
-    func link(applyLevel: UInt16 = ApplyLevel.newest, setsLevels: Bool = true) {
+    func link(featureVersion: UInt16 = FeatureVersion.newest, setsFeatureVersions: Bool = true) {
         for node in machines.indices {
             for other in machines.indices where other != node {
                 for box in machines[node].boxes {
                     box.core.linkChanged(
-                        Self.nodeID(other), .bulk, isUp: true, applyLevel: applyLevel, now: now)
+                        Self.nodeID(other), .bulk, isUp: true, featureVersion: featureVersion,
+                        now: now)
                 }
             }
         }
-        guard setsLevels, applyLevel > ApplyLevel.first else { return }
+        guard setsFeatureVersions, featureVersion > FeatureVersion.first else { return }
         propose(
-            .setLevels(
-                machines.indices.map { NodeLevel(node: Self.nodeID($0), level: applyLevel) }))
+            .setFeatureVersions(
+                machines.indices.map {
+                    NodeFeatureVersion(node: Self.nodeID($0), featureVersion: featureVersion)
+                }))
         advance(milliseconds: 200)
     }
 
@@ -230,16 +233,16 @@ final class ClusterRig {
         }
     }
 
-    func propose(_ command: DirectoryCommand) {
+    func propose(_ command: MetadataCommand) {
         for node in machines.indices {
-            core(node).core.received(.proposeDirectory(command), from: .home, now: now)
+            core(node).core.received(.proposeMetadata(command), from: .controlPlane, now: now)
         }
         settle()
     }
 
-    /// Tells a node's loop something, as its home does.
+    /// Tells a node's loop something, as its control plane does.
     func tell(_ node: Int, loop: Int = 0, _ message: CoreMessage) {
-        core(node, loop: loop).core.received(message, from: .home, now: now)
+        core(node, loop: loop).core.received(message, from: .controlPlane, now: now)
         settle()
     }
 
@@ -259,7 +262,8 @@ final class ClusterRig {
         while let leader = leader(of: group), leader != node, attempts < 10 {
             attempts += 1
             core(leader, hosting: group).core.received(
-                .transferLeadership(GroupID(group), to: Self.nodeID(node)), from: .home, now: now)
+                .transferLeadership(GroupID(group), to: Self.nodeID(node)), from: .controlPlane,
+                now: now)
             advance(milliseconds: 500)
         }
     }
@@ -273,7 +277,7 @@ final class ClusterRig {
             ? nil : core(node, hosting: group).core.stateHash(of: GroupID(group))
     }
 
-    func metadata(_ node: Int) -> DirectoryState { core(node).core.services.cluster.directory }
+    func metadata(_ node: Int) -> ClusterMetadata { core(node).core.services.cluster.metadata }
 
     /// Calls `body` with the event loop that hosts a replica, within the current iteration. `nil` if the node has no such replica.
     func withReplica<Result>(
@@ -302,13 +306,14 @@ final class ClusterRig {
         machines[node].statuses[GroupID(group)]
     }
 
-    /// Makes the directory's leader take other learners.
-    func setDirectoryLearners(_ learners: [Member]) {
+    /// Makes the metadata group's leader take other learners.
+    func setMetadataLearners(_ learners: [Member]) {
         guard let leader = leader(of: 0),
             let voters = inspect(leader, group: 0)?.configuration.voters
         else { return }
         core(leader, hosting: 0).core.received(
-            .changeDirectoryMembers(voters: voters, learners: learners), from: .home, now: now)
+            .changeMetadataMembers(voters: voters, learners: learners), from: .controlPlane,
+            now: now)
         settle()
     }
 
@@ -326,21 +331,21 @@ final class ClusterRig {
     }
 
     func retainedByteCount(_ node: Int) -> Int {
-        core(node).core.replicas.journal.retainedByteCount
+        core(node).core.replicas.wal.retainedByteCount
     }
 
     /// Changes the snapshots of group 1 that a node has on its disk.
     ///
     /// - Returns: Whether there are any.
     func changeSnapshots(on node: Int, _ change: (inout [UInt8]) -> Void) -> Bool {
-        let folder = machines[node].folders[1 % loopCount]
-        let files = folder.contents.keys.filter {
+        let directory = machines[node].directories[1 % loopCount]
+        let files = directory.contents.keys.filter {
             if case .snapshot(GroupID(1), _) = $0 { true } else { false }
         }
         for file in files {
-            var bytes = folder.contents[file] ?? []
+            var bytes = directory.contents[file] ?? []
             change(&bytes)
-            folder.contents[file] = bytes
+            directory.contents[file] = bytes
         }
         return !files.isEmpty
     }
@@ -348,8 +353,8 @@ final class ClusterRig {
     /// Restarts a node with a corrupt WAL head, which loses the IDs of the loop's replicas.
     func restartWithCorruptHead(_ node: Int, loop: Int) throws {
         crash(node)
-        let folder = machines[node].folders[loop]
-        folder.contents[.head] = folder.contents[.head]?.map { $0 ^ 0x40 }
+        let directory = machines[node].directories[loop]
+        directory.contents[.head] = directory.contents[.head]?.map { $0 ^ 0x40 }
         try start(node)
     }
 
@@ -360,7 +365,7 @@ final class ClusterRig {
 
     /// How a file system behaves that can't reserve space.
     func emptyReserve(of node: Int) {
-        for folder in machines[node].folders { folder.reservedByteCount = 0 }
+        for directory in machines[node].directories { directory.reservedByteCount = 0 }
     }
 
     func stops(_ node: Int) -> [StopReason] { machines[node].stops }
@@ -505,10 +510,10 @@ final class ClusterRig {
             if holdsLogReads, case .readLog = machines[node].waitingSnapshots[loop][0] { break }
             isQuiet = false
             let request = machines[node].waitingSnapshots[loop].removeFirst()
-            let folder = machines[node].folders[loop]
+            let directory = machines[node].directories[loop]
             var outcome =
                 machines[node].isDiskFull
-                ? folder.carryOutWhenFull(request) : folder.carryOut(request)
+                ? directory.carryOutWhenFull(request) : directory.carryOut(request)
             if case .readLog = request, case .bytes(let bytes?) = outcome {
                 outcome = .bytes(readsLog(bytes))
             }
@@ -523,13 +528,13 @@ final class ClusterRig {
     private func complete(_ request: DiskRequest, on node: Int, _ loop: Int) {
         let box = core(node, loop: loop)
         guard case .createSegment = request else {
-            machines[node].folders[loop].carryOut(request)
+            machines[node].directories[loop].carryOut(request)
             return box.core.diskCompleted(.done, now: now)
         }
-        let folder = machines[node].folders[loop]
-        let isRefused = machines[node].isDiskFull && !folder.takeGiven(for: request)
+        let directory = machines[node].directories[loop]
+        let isRefused = machines[node].isDiskFull && !directory.takeGiven(for: request)
         box.core.diskCompleted(.done, now: now)
-        if !isRefused { folder.carryOut(request) }
+        if !isRefused { directory.carryOut(request) }
         box.core.segmentMade(
             isRefused ? .full(code: 28, operation: "make a segment") : .done, now: now)
     }
@@ -548,9 +553,9 @@ final class ClusterRig {
             core(node, loop: target).core.received(message, from: .loop(loop), now: now)
         case .relay(let work, let target):
             core(node, loop: target).core.received(relayed: work, from: loop, now: now)
-        case .post(.groupStatus(let reports), .home):
+        case .post(.groupStatus(let reports), .controlPlane):
             for report in reports { machines[node].statuses[report.group] = report }
-        case .post(.quarantines(let reports), .home):
+        case .post(.quarantines(let reports), .controlPlane):
             machines[node].quarantines = reports.map(\.replica)
         case .frame(let target, let frame, _):
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)

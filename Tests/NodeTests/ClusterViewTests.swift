@@ -11,12 +11,12 @@ import Topology
 
     @Test("an older state of the directory changes nothing") func epochs() {
         var view = ClusterView(ComponentRig.settings())
-        var state = DirectoryState()
+        var state = ClusterMetadata()
         let empty = state
-        for command in LoopRig.founding(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
+        for command in LoopRig.bootstrap(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
         let areFollowed = [view.follow(state), view.follow(empty)]
         expect(areFollowed, equals: [true, false])
-        expect(view.directory.isFormed && view.id == ClusterID(9))
+        expect(view.metadata.isFormed && view.id == ClusterID(9))
         expect(view.isReplicatedHere(group) && !view.isReplicatedHere(GroupID(8)))
     }
 

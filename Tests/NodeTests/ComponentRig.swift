@@ -15,7 +15,7 @@ enum ComponentRig {
 
     static func settings(_ adjust: (inout LoopSettings) -> Void = { _ in }) -> LoopSettings {
         var settings = LoopSettings(
-            nodeID: node, journal: JournalSettings(segmentByteCount: 1 << 16, durability: .sync))
+            nodeID: node, wal: WALSettings(segmentByteCount: 1 << 16, durability: .sync))
         adjust(&settings)
         return settings
     }

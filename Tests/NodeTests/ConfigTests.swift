@@ -7,28 +7,28 @@ import Topology
 @testable import NodeProtocol
 
 @Suite("CONFIG") struct ConfigTests {
-    private func founded(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
+    private func bootstrapped(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)
         rig.found()
         return rig
     }
 
-    /// Does what the home does with the last change that a loop asked for, and lets the directory have it.
+    /// Does what the control plane does with the last change that a loop asked for, and lets the metadata have it.
     private func carryOut(_ rig: LoopRig, number: UInt64) {
         guard let (ticket, values) = rig.changes.last else { return }
         let mark = ParameterChangeMark(process: 1, number: number)
         rig.post(
-            .proposeDirectory(
+            .proposeMetadata(
                 .setParameters(
                     ParameterChange(node: LoopRig.node, mark: mark, values: values))), to: 0)
         rig.advance(milliseconds: 100)
-        rig.post(.parametersChanged(ticket: ticket, epoch: rig.directoryEpoch, count: nil), to: 0)
+        rig.post(.parametersChanged(ticket: ticket, epoch: rig.metadataEpoch, count: nil), to: 0)
     }
 
     @Test("SET is answered once this loop uses the value, and the next request waits") func order()
         throws
     {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(
             rig.run(
@@ -40,9 +40,9 @@ import Topology
         expect(
             change.values,
             equals: [ParameterValue("maxmemory", "1024"), ParameterValue("timeout", "7")])
-        // The home is ahead of this loop: the answer waits for the directory.
+        // The control plane is ahead of this loop: the answer waits for the metadata.
         rig.post(
-            .parametersChanged(ticket: change.ticket, epoch: rig.directoryEpoch + 1, count: nil),
+            .parametersChanged(ticket: change.ticket, epoch: rig.metadataEpoch + 1, count: nil),
             to: 0)
         expect(rig.takeReceived(client.id), equals: "")
         carryOut(rig, number: 1)
@@ -52,7 +52,7 @@ import Topology
     }
 
     @Test("a change that could not be made says so") func refused() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(rig.run([["CONFIG", "SET", "timeout", "7"], ["PING"]], on: client), equals: "")
         let ticket = try require(rig.changes.last).ticket
@@ -63,7 +63,7 @@ import Topology
     }
 
     @Test("a client that is gone gets no answer, and nobody else gets it") func gone() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = rig.run([["CONFIG", "SET", "timeout", "0"]], on: client)
         rig.disconnect(client)
@@ -74,7 +74,7 @@ import Topology
     }
 
     @Test("a fixed parameter can only be set to the value that it has") func settled() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(rig.run([["CONFIG", "SET", "appendonly", "yes"]], on: client), equals: "+OK\r\n")
         expect(
@@ -90,7 +90,7 @@ import Topology
 
     @Test("proto-max-bulk-len bounds an argument, and the file's limit is what it was at first")
     func bulkLength() throws {
-        let rig = try founded { $0.limits.requests.bulkByteCount = 3 << 20 }
+        let rig = try bootstrapped { $0.limits.requests.bulkByteCount = 3 << 20 }
         let client = rig.connect()
         let large = resp(["ECHO", String(repeating: "x", count: 2 << 20)])
         expect(rig.send(large, on: client).hasPrefix("$2097152\r\n"))
@@ -105,7 +105,7 @@ import Topology
 
     @Test("hash-max-listpack-* and their older names bound the hashes in one block")
     func compactHashes() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         func encoding(of key: String) -> String {
             rig.run([["OBJECT", "ENCODING", key]], on: client)
@@ -142,13 +142,13 @@ import Topology
         let expected = "$8\r\nlistpack\r\n$9\r\nhashtable\r\n"
         let client = rig.connect()
         expect(rig.run(hashes + encodings, on: client), equals: ":2\r\n:3\r\n" + expected)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 3000)
         expect(again.run(encodings, on: again.connect()), equals: expected)
     }
 
     @Test("timeout closes idle clients, and none that waits") func timeout() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let idle = rig.connect()
         let waiting = rig.connect()
         _ = rig.run([["CONFIG", "SET", "timeout", "2"]], on: idle)
@@ -165,7 +165,7 @@ import Topology
 
     @Test("RESETSTAT sets the counts to 0 on every loop", arguments: [1, 2])
     func resetStatistics(loops: Int) throws {
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() })
+        let rig = try LoopRig(directories: (0..<loops).map { _ in MemoryDirectory() })
         rig.found()
         let client = rig.connect()
         let other = rig.connect(loop: loops - 1)

@@ -7,14 +7,14 @@ import Testing
 @testable import NodeProtocol
 
 @Suite("What a connection may ask and when") struct ConnectionTests {
-    private func founded(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
+    private func bootstrapped(_ adjust: (inout LoopSettings) -> Void = { _ in }) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)
         rig.found()
         return rig
     }
 
     @Test("the number of arguments is judged before who asks") func arityFirst() throws {
-        let rig = try founded { $0.password = [UInt8]("secret".utf8) }
+        let rig = try bootstrapped { $0.password = [UInt8]("secret".utf8) }
         let client = rig.connect()
         expect(
             rig.run([["GET"], ["GET", "a"], ["NOSUCH"], ["CLIENT", "SETNAME"]], on: client),
@@ -33,7 +33,7 @@ import Testing
             resp(["post"]) + resp(["FLUSHALL"]),
         ])
     func browser(listener: ListenerKind, request: String) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let owner = rig.connect(listener)
         expect(rig.run([["SET", "k", "v"]], on: owner), equals: "+OK\r\n")
         let browser = rig.connect(listener)
@@ -46,7 +46,7 @@ import Testing
 
     @Test("a standalone client is refused commands about the cluster, as by a Redis without one")
     func noCluster() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect(.plain)
         for words in [
             ["HELP"], ["SLOTS"], ["COUNTKEYSINSLOT", "1"], ["GETKEYSINSLOT", "1", "1"],
@@ -60,7 +60,7 @@ import Testing
 
     @Test("a byte-order mark before a password is no part of it", arguments: ["", "\u{FEFF}"])
     func mark(before setting: String) throws {
-        let rig = try founded { $0.password = [UInt8]((setting + "secret").utf8) }
+        let rig = try bootstrapped { $0.password = [UInt8]((setting + "secret").utf8) }
         for (word, reply) in [
             ("secret", "+OK\r\n"), ("\u{FEFF}secret", "+OK\r\n"), ("\u{FEFF}", "-WRONGPASS"),
             ("ecret", "-WRONGPASS"), ("\u{FEFF}\u{FEFF}secret", "-WRONGPASS"),
@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test("the limits of a stranger end with AUTH, inline or not") func limitsEnd() throws {
-        let rig = try founded { $0.password = [UInt8]("secret".utf8) }
+        let rig = try bootstrapped { $0.password = [UInt8]("secret".utf8) }
         let large = resp(["PING", String(repeating: "x", count: 20_000)])
         let first = rig.connect()
         expect(
@@ -103,12 +103,12 @@ import Testing
             (["WAIT", "1", "x"], "-ERR timeout is not an integer or out of range\r\n"),
         ])
     func subcommands(words: [String], reply: String) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         expect(rig.run([words], on: rig.connect()), equals: reply)
     }
 
     @Test("keys expire from memory while writes never pause") func expiryUnderLoad() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for number in 0..<20 {
             expect(
@@ -129,7 +129,7 @@ import Testing
 
     @Test("replies that are ready before their turn are held in bounds") func readyReplies() throws
     {
-        let rig = try founded { $0.limits.outputPauseByteCount = 64 << 10 }
+        let rig = try bootstrapped { $0.limits.outputPauseByteCount = 64 << 10 }
         let client = rig.connect()
         let value = String(repeating: "v", count: 1000)
         // Of two shards.
@@ -149,7 +149,7 @@ import Testing
     }
 
     @Test("reads behind a slow disk are held in bounds") func boundReadsAreBounded() throws {
-        let rig = try founded { $0.proposalByteCount = 64 << 10 }
+        let rig = try bootstrapped { $0.proposalByteCount = 64 << 10 }
         rig.isDiskSlow = true
         let client = rig.connect()
         _ = rig.run([["SET", "{b}", "1"]], on: client)
@@ -165,7 +165,7 @@ import Testing
 
     @Test("what a read behind a slow write tells of remaining time counts from when it is told")
     func remainingTimeBehindSlowDisk() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         rig.isDiskSlow = true
         let client = rig.connect()
         _ = rig.run([["SET", "{b}", "1", "PX", "2000"]], on: client)
@@ -181,7 +181,7 @@ import Testing
 
     @Test("a connection has no more pending replies than it may", arguments: [1, 2])
     func owedReplies(loops: Int) throws {
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() }) {
+        let rig = try LoopRig(directories: (0..<loops).map { _ in MemoryDirectory() }) {
             $0.pendingReplyCount = 100
             $0.forwardedByteCount = 1000
         }
@@ -217,9 +217,9 @@ import Testing
         rig.finishDisk()
         expect(rig.takeReceived(client.id), equals: "+OK\r\n+OK\r\n")
         rig.advance(milliseconds: 100)
-        let recovery = try Journal.recover(
-            from: rig.folders[0],
-            settings: JournalSettings(segmentByteCount: 1 << 16, durability: durability),
+        let recovery = try WriteAheadLog.recover(
+            from: rig.directories[0],
+            settings: WALSettings(segmentByteCount: 1 << 16, durability: durability),
             bootID: 2, seed: 9, now: rig.now)
         expect(recovery.wasCleanStop)
     }
@@ -227,7 +227,7 @@ import Testing
     @Test("waiting for something else does not count as waiting for a leader")
     func parkTimes() throws {
         let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 2000 }
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let client = rig.connect(0)
         // The write stays open for longer than a request may wait for a leader.
         rig.delivers = { from, to, _ in from != 0 && to != 0 }

@@ -10,18 +10,18 @@ import Topology
 @Suite("File descriptors") struct DescriptorTests {
     private static let refusal = "-ERR max number of clients reached\r\n"
 
-    private func founded(_ adjust: (inout LoopSettings) -> Void) throws -> LoopRig {
+    private func bootstrapped(_ adjust: (inout LoopSettings) -> Void) throws -> LoopRig {
         let rig = try LoopRig(adjust: adjust)
         rig.found()
         return rig
     }
 
-    /// Sets a parameter as the directory does.
+    /// Sets a parameter as the metadata does.
     private func set(_ rig: LoopRig, _ name: String, _ value: String) {
         let mark = ParameterChangeMark(process: 1, number: 1)
         let change = ParameterChange(
             node: LoopRig.node, mark: mark, values: [ParameterValue(name, value)])
-        rig.post(.proposeDirectory(.setParameters(change)), to: 0)
+        rig.post(.proposeMetadata(.setParameters(change)), to: 0)
         rig.advance(milliseconds: 100)
     }
 
@@ -29,7 +29,7 @@ import Topology
 
     @Test("one client more than there may be is refused, and counted until RESETSTAT")
     func limit() throws {
-        let rig = try founded { $0.limits.clientCount = 3 }
+        let rig = try bootstrapped { $0.limits.clientCount = 3 }
         expect(
             (0...4).map { rig.refusal(besides: $0) },
             equals: [nil, nil, nil] + [
@@ -49,7 +49,7 @@ import Topology
 
     @Test("CONFIG SET maxclients counts instead of the file's number")
     func parameter() throws {
-        let rig = try founded { $0.limits.clientCount = 3 }
+        let rig = try bootstrapped { $0.limits.clientCount = 3 }
         set(rig, "maxclients", "2")
         expectNil(rig.refusal(besides: 1))
         expect(rig.refusal(besides: 2), equals: Self.refusal)
@@ -61,7 +61,7 @@ import Topology
     @Test("where there are too few descriptors there are fewer clients, and the log says so once")
     func lowered() throws {
         let kept = DescriptorPlan(count: 0, loopCount: 1, nodeCount: 1).reservedCount
-        let rig = try founded { $0.descriptorCount = kept + 50 }
+        let rig = try bootstrapped { $0.descriptorCount = kept + 50 }
         rig.advance(milliseconds: 3000)
         expectNil(rig.refusal(besides: 49))
         expect(rig.refusal(besides: 50), equals: Self.refusal)
@@ -84,7 +84,7 @@ import Topology
     }
 
     @Test("with enough of them nothing is said") func enough() throws {
-        let rig = try founded { $0.descriptorCount = 20_000 }
+        let rig = try bootstrapped { $0.descriptorCount = 20_000 }
         expect(!rig.log.contains { $0.contains("descriptor") })
     }
 
@@ -108,7 +108,7 @@ import Topology
 
     @Test("a new segment that finds none is no sign of a full disk, and writes go on later")
     func segment() throws {
-        let rig = try founded { _ in }
+        let rig = try bootstrapped { _ in }
         let client = rig.connect()
         rig.isDiskFull = true
         rig.refusalCode = 24
@@ -127,7 +127,7 @@ import Topology
     }
 
     @Test("a write that waits for one is no sign of a hung disk") func write() throws {
-        let rig = try founded { _ in }
+        let rig = try bootstrapped { _ in }
         rig.isDiskSlow = true
         rig.noteDescriptors(areUsedUp: true)
         let client = rig.connect()

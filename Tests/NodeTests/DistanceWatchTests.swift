@@ -19,7 +19,7 @@ import Topology
                 peer: peer, fastest: fastest, upperQuartile: upperQuartile)
             for _ in 0..<seconds {
                 now = now.advanced(milliseconds: 1000)
-                _ = watch.measure([trip], on: own, in: DirectoryState(), now: now)
+                _ = watch.measure([trip], on: own, in: ClusterMetadata(), now: now)
             }
             return watch.distances.roundTrip(own, peer)
         }

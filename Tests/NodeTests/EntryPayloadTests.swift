@@ -9,7 +9,7 @@ import Testing
     @Test("an entry in memory has no room to spare") func entrySize() throws {
         var bytes = ByteBuffer()
         bytes.reserveCapacity(4096)
-        EntryPayload.begin(in: &bytes, level: 1, seed: 2)
+        EntryPayload.begin(in: &bytes, featureVersion: 1, seed: 2)
         EntryPayload.append(
             [1, 2, 3].span, at: KeyLocation(sharded: SlotID(4)), to: &bytes)
         let byteCount = bytes.count

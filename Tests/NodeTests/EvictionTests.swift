@@ -19,7 +19,8 @@ private final class Cache {
 
     init(
         _ policy: EvictionPolicy, databases: String = "", loops: Int = 1,
-        level: UInt16 = ApplyLevel.newest, limit: @escaping (Int) -> Int = { _ in Cache.limit }
+        featureVersion: UInt16 = FeatureVersion.newest,
+        limit: @escaping (Int) -> Int = { _ in Cache.limit }
     ) throws {
         rig = try ClusterRig(loops: loops) { node, settings in
             settings.limits.memoryByteCount = limit(node)
@@ -27,7 +28,7 @@ private final class Cache {
             settings.limits.databaseRules = databases
             settings.unknownMilliseconds = 5000
         }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         client = rig.connect(0)
     }
 
@@ -123,13 +124,15 @@ private final class Cache {
         cache.expectEqualStates()
     }
 
-    /// Before ``ApplyLevel/shardSizes``, the follower's reports leave out what it has not received.
+    /// Before ``FeatureVersion/shardSizes``, the follower's reports leave out what it has not received.
     @Test(
         "a follower that answers heartbeats but gets no entries stays within its lower limit",
         arguments: [EvictionPolicy.none, .allKeysLRU],
-        [ApplyLevel.shardSizes - 1, ApplyLevel.newest])
-    func laggingFollower(policy: EvictionPolicy, level: UInt16) throws {
-        let cache = try Cache(policy, level: level) { $0 == 2 ? Cache.limit : 4 * Cache.limit }
+        [FeatureVersion.shardSizes - 1, FeatureVersion.newest])
+    func laggingFollower(policy: EvictionPolicy, featureVersion: UInt16) throws {
+        let cache = try Cache(policy, featureVersion: featureVersion) {
+            $0 == 2 ? Cache.limit : 4 * Cache.limit
+        }
         cache.write("{b}first", 0..<300)
         cache.rig.delivers = { _, to, message in
             if case .append = message.body { to != 2 } else { true }
@@ -143,7 +146,8 @@ private final class Cache {
             most = max(most, cache.rig.memory(2).data)
         }
         expect(
-            (most <= Cache.limit * 11 / 10), equals: (level == ApplyLevel.newest), "\(most) bytes")
+            (most <= Cache.limit * 11 / 10), equals: (featureVersion == FeatureVersion.newest),
+            "\(most) bytes")
         cache.expectEqualStates()
     }
 
@@ -377,7 +381,7 @@ private final class Cache {
             values: [ParameterValue("maxmemory-policy", "noeviction")])
         rig.propose(.setParameters(change))
         for node in 0..<3 { rig.crash(node) }
-        rig.delivers = { _, _, message in message.group != .directory }
+        rig.delivers = { _, _, message in message.group != .metadata }
         for node in 0..<3 { try rig.start(node) }
         rig.advance(milliseconds: 3000)
         let client = rig.connect(try require(rig.leader(of: 1)))
@@ -445,8 +449,8 @@ private final class Cache {
             equals: "+OK\r\n+QUEUED\r\n*-1\r\n")
     }
 
-    @Test("nothing is evicted before all nodes know how") func level() throws {
-        let cache = try Cache(.allKeysLRU, level: ApplyLevel.messages)
+    @Test("nothing is evicted before all nodes know how") func featureVersion() throws {
+        let cache = try Cache(.allKeysLRU, featureVersion: FeatureVersion.messages)
         let refused = cache.write("k", 0..<500)
         expect(refused > 0 && cache.count("k", 0..<500) == 500 - refused)
         expect(
@@ -498,10 +502,10 @@ private final class Cache {
                 expectNil((try? MemoryNotice(decoding: Array(bytes[..<count]))))
             }
             for _ in 0..<500 {
-                var damaged = bytes
-                damaged[generator.below(bytes.count)] = UInt8(generator.below(256))
+                var corrupt = bytes
+                corrupt[generator.below(bytes.count)] = UInt8(generator.below(256))
                 expect(
-                    (try? MemoryNotice(decoding: damaged)).map { $0.encode().count == bytes.count }
+                    (try? MemoryNotice(decoding: corrupt)).map { $0.encode().count == bytes.count }
                         ?? true)
                 let random = Eviction(
                     [KeyPrint(rawValue: generator.next())], within: eviction.scope)

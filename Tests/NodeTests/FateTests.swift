@@ -88,7 +88,7 @@ import Testing
         }
         for node in 0..<3 { rig.crash(node) }
         for node in 0..<3 { try rig.start(node) }
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let readers = (0..<3).map { rig.connect($0) }
         for reader in readers { expect(rig.run([["GET", "{b}49"]], on: reader), equals: "") }
         rig.advance(milliseconds: 3000)

@@ -13,15 +13,15 @@ import Topology
 @Suite("Subscribers through failovers") struct FeedResumptionTests {
     private let rig: ClusterRig
 
-    init() throws { try self.init(hasLeases: true, applyLevel: ApplyLevel.newest) }
+    init() throws { try self.init(hasLeases: true, featureVersion: FeatureVersion.newest) }
 
-    private init(hasLeases: Bool, applyLevel: UInt16) throws {
+    private init(hasLeases: Bool, featureVersion: UInt16) throws {
         rig = try ClusterRig(count: 4, spareCount: 1) { _, settings in
             if !hasLeases { settings.raft.leaseMilliseconds = 0 }
             settings.unknownMilliseconds = 5000
             settings.limits.entryCacheByteCount = 4096
         }
-        rig.link(applyLevel: applyLevel)
+        rig.link(featureVersion: featureVersion)
         advance(300)
     }
 
@@ -174,11 +174,12 @@ import Topology
 
     @Test(
         "without leases, a waiting subscription takes effect at its announcement, or its client is disconnected",
-        arguments: [true, false], [ApplyLevel.announcedChanges, ApplyLevel.announcedChanges - 1])
-    func waitingWithoutLeases(isAnnounced: Bool, level: UInt16) throws {
-        let test = try Self(hasLeases: false, applyLevel: level)
+        arguments: [true, false],
+        [FeatureVersion.announcedChanges, FeatureVersion.announcedChanges - 1])
+    func waitingWithoutLeases(isAnnounced: Bool, featureVersion: UInt16) throws {
+        let test = try Self(hasLeases: false, featureVersion: featureVersion)
         let (output, isClosed) = test.subscribeDuringFailover(reachesSuccessor: isAnnounced)
-        if isAnnounced || level < ApplyLevel.announcedChanges {
+        if isAnnounced || featureVersion < FeatureVersion.announcedChanges {
             expect(output, equals: "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n" + messages("after"))
             expect(!isClosed)
         } else {

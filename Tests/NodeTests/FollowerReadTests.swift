@@ -189,7 +189,7 @@ import Topology
 
     @Test func olderClusterIsNotAsked() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.followerReads - 1)
+        rig.link(featureVersion: FeatureVersion.followerReads - 1)
         expect(rig.run([get], on: rig.connect(1, .plain)), equals: "$-1\r\n")
         expect(rig.counters(1).readIndexRequests, equals: 0)
     }

@@ -25,7 +25,7 @@ import Testing
         later.configuration = Configuration(voters: [Member(replica: ReplicaID(2), node: NodeID(2))]
         )
         recovery.record([LogEnd(later)], of: NodeID(2), now: at(10))
-        expect(decide(&recovery, now: at(10)), equals: [.directory])
+        expect(decide(&recovery, now: at(10)), equals: [.metadata])
         expectNil(decide(&recovery, now: at(10)))
     }
 

@@ -8,12 +8,12 @@ import Testing
 
 /// The fast paths must write and read the same bytes as the general code, which released nodes run.
 @Suite struct ForwardRunTests {
-    private let channel = ChannelKey(
+    private let flow = FlowKey(
         connection: ConnectionID(index: 3, generation: 4), group: GroupID(5))
 
     private func item(_ position: Int, isTracked: Bool) -> ForwardItem {
         .request(
-            of: channel, ForwardNumber(attempt: 6, number: UInt32(1 + position)),
+            of: flow, ForwardNumber(attempt: 6, number: UInt32(1 + position)),
             at: KeyLocation(slot: SlotID(UInt16(300 + position)), database: .whole(2)),
             version: .three, .first, touchesKeys: isTracked,
             isTracked ? AttemptTracking(unanswered: UInt16(clamping: 65_530 + position)) : nil)
@@ -106,7 +106,7 @@ import Testing
             var frame = ForwardFrame.begin(loop: 0, incarnation: 0)
             if round % 3 == 0 {
                 ForwardFrame.append(
-                    whole: payload.span, ForwardNumber(attempt: 1, number: 2), channel, to: &frame)
+                    whole: payload.span, ForwardNumber(attempt: 1, number: 2), flow, to: &frame)
             } else {
                 item(0, isTracked: round % 3 == 1).append(payload.span, to: &frame)
             }
@@ -119,13 +119,13 @@ import Testing
             if let item = ForwardFrame.OrdinaryRequest(at: start, of: frame.span) {
                 requestCount += 1
                 fast = .request(
-                    item.channel, item.number, item.location, item.version,
+                    item.flow, item.number, item.location, item.version,
                     item.isSubrequest ? .subrequest : .first,
                     touchesKeys: item.touchesKeys,
                     item.unanswered.map { AttemptTracking(unanswered: $0) }, bytes: item.bytes)
             } else if let item = ForwardFrame.WholeReply(at: start, of: frame.span) {
                 replyCount += 1
-                fast = .reply(item.channel, item.number, before: 0, after: 0, bytes: item.bytes)
+                fast = .reply(item.flow, item.number, before: 0, after: 0, bytes: item.bytes)
             }
             guard fast != nil else { continue }
             try require(String(describing: fast) == String(describing: general), "round \(round)")

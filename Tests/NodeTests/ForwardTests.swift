@@ -9,7 +9,7 @@ import Testing
 @testable import ShardState
 
 @Suite("Forwarded requests") struct ForwardTests {
-    private static let channel = ChannelKey(
+    private static let flow = FlowKey(
         connection: ConnectionID(index: 3, generation: 4), group: GroupID(5))
     private static let number = ForwardNumber(attempt: 6, number: 7)
 
@@ -17,20 +17,20 @@ import Testing
         var bytes = ForwardFrame.begin(loop: 1, incarnation: 2)
         ForwardFrame.append(
             request: [65, 66].span, at: KeyLocation(slot: SlotID(258), database: .whole(1)),
-            version: .three, of: Self.channel, Self.number, .first, to: &bytes)
-        ForwardFrame.append(closed: Self.channel.connection, to: &bytes)
+            version: .three, of: Self.flow, Self.number, .first, to: &bytes)
+        ForwardFrame.append(closed: Self.flow.connection, to: &bytes)
         ForwardFrame.append(
-            chunk: 1..<3, of: [7, 8, 9, 10].span, Self.number, Self.channel, to: &bytes)
-        ForwardFrame.append(refusalFrom: Self.number, of: Self.channel, to: &bytes)
+            chunk: 1..<3, of: [7, 8, 9, 10].span, Self.number, Self.flow, to: &bytes)
+        ForwardFrame.append(refusalFrom: Self.number, of: Self.flow, to: &bytes)
         ForwardFrame.append(
             request: [67].span, at: KeyLocation(sharded: SlotID(258)), version: .two,
-            of: Self.channel, Self.number, .subrequest, to: &bytes)
-        ForwardFrame.append(waiting: [68], as: 258, Self.number, Self.channel, to: &bytes)
-        ForwardFrame.append(unblock: .error, Self.channel, to: &bytes)
+            of: Self.flow, Self.number, .subrequest, to: &bytes)
+        ForwardFrame.append(waiting: [68], as: 258, Self.number, Self.flow, to: &bytes)
+        ForwardFrame.append(unblock: .error, Self.flow, to: &bytes)
         ForwardFrame.append(
             request: [69].span, at: KeyLocation(sharded: SlotID(258)), version: .two,
-            of: Self.channel, Self.number, .again(3), to: &bytes)
-        ForwardFrame.append(part: 1..<2, of: [70, 71, 72].span, Self.channel, to: &bytes)
+            of: Self.flow, Self.number, .again(3), to: &bytes)
+        ForwardFrame.append(part: 1..<2, of: [70, 71, 72].span, Self.flow, to: &bytes)
         let key: [UInt8] = [3, 0, 0, 0, 4, 0, 0, 0]
         let number: [UInt8] = [6, 0, 0, 0, 7, 0, 0, 0]
         var expected: [UInt8] = [1, 0, 2, 0, 0, 0, 0, 0, 0, 0]
@@ -53,7 +53,7 @@ import Testing
         var bytes: [UInt8] = []
         ForwardFrame.append(
             request: [65].span, at: KeyLocation(sharded: SlotID(1)), version: .three,
-            of: Self.channel, Self.number, .first, touchesKeys: false, to: &bytes)
+            of: Self.flow, Self.number, .first, touchesKeys: false, to: &bytes)
         expect(bytes.suffix(6), equals: [131, 1, 0, 0, 0, 65])
     }
 
@@ -78,11 +78,11 @@ import Testing
         expect(found, equals: [0, 1, .max, 1, .max, 1])
     }
 
-    @Test("what is cut off or unknown is refused") func damage() throws {
+    @Test("what is cut off or unknown is refused") func corruption() throws {
         var bytes = ForwardFrame.begin(loop: 0, incarnation: 0)
         ForwardFrame.append(
             request: [65].span, at: KeyLocation(sharded: SlotID(1)), version: .two,
-            of: Self.channel, Self.number, .first, to: &bytes)
+            of: Self.flow, Self.number, .first, to: &bytes)
         for count in ForwardFrame.headerByteCount + 1..<bytes.count {
             var reader = try ForwardReader(Array(bytes[..<count]))
             #expect(throws: DecodingFailure.self) { try reader.next() }

@@ -9,7 +9,7 @@ import Testing
 @testable import Sessions
 @testable import ShardState
 
-/// Both halves of forwarding: a standalone client's requests, and the channels over which they arrive.
+/// Both halves of forwarding: a standalone client's requests, and the flows over which they arrive.
 @Suite("Forwarding, alone") struct ForwardingTests {
     private let leader = NodeID(9)
     private let group = GroupID(3)
@@ -42,7 +42,7 @@ import Testing
         var body = ForwardFrame.begin(loop: 0, incarnation: 0)
         ForwardFrame.append(
             refusalFrom: ForwardNumber(attempt: 0, number: 0),
-            of: ChannelKey(connection: services.connections.id(of: client), group: group), to: &body
+            of: FlowKey(connection: services.connections.id(of: client), group: group), to: &body
         )
         _ = try forwarding.receiveReplies(
             PeerFrame(type: .forwarded, body: body), from: leader, now: ComponentRig.now,
@@ -70,7 +70,7 @@ import Testing
             var body = ForwardFrame.begin(loop: 0, incarnation: 0)
             ForwardFrame.append(
                 refusalFrom: ForwardNumber(attempt: UInt32(second), number: 0),
-                of: ChannelKey(connection: services.connections.id(of: client), group: group),
+                of: FlowKey(connection: services.connections.id(of: client), group: group),
                 to: &body)
             _ = try forwarding.receiveReplies(
                 PeerFrame(type: .forwarded, body: body), from: leader, now: now, using: &services)
@@ -119,7 +119,7 @@ import Testing
         let client = services.connect(.plain)
         forwarding.open(client)
         send(Array(repeating: true, count: 6), from: client, &forwarding, &services)
-        let key = ChannelKey(connection: services.connections.id(of: client), group: group)
+        let key = FlowKey(connection: services.connections.id(of: client), group: group)
         let reply = Array(":1\r\n".utf8)
         for number in 1...5 {
             var body = ForwardFrame.begin(loop: 0, incarnation: 0)
@@ -141,10 +141,10 @@ import Testing
 
     private func receive(
         _ numbers: [UInt32], attempt: UInt32 = 0, bytes: [UInt8] = [1],
-        _ incoming: inout IncomingChannels,
+        _ incoming: inout IncomingFlows,
         _ services: inout LoopServices
     ) -> SessionIndex? {
-        let key = ChannelKey(connection: ConnectionID(index: 1, generation: 0), group: group)
+        let key = FlowKey(connection: ConnectionID(index: 1, generation: 0), group: group)
         let origin = ForwardOrigin.Key(node: leader, loop: 0)
         incoming.hear(from: origin, incarnation: 5, using: &services)
         var session: SessionIndex?
@@ -165,25 +165,25 @@ import Testing
 
     @Test("a gap in a channel refuses all that follows it") func gap() throws {
         var services = ComponentRig.services()
-        var incoming = IncomingChannels()
+        var incoming = IncomingFlows()
         let session = try require(receive([0, 2, 3], &incoming, &services))
         expect(incoming.takeRequests(of: session).map(\.number), equals: [0])
-        expect(services.statistics.channelRefusals, equals: 1)
+        expect(services.statistics.flowRefusals, equals: 1)
         let next = try require(receive([0, 1], attempt: 1, &incoming, &services))
         expect(next == session && incoming.takeRequests(of: next).map(\.number) == [0, 1])
     }
 
     @Test("a request whose parts have not come is refused") func missingParts() throws {
         var services = ComponentRig.services()
-        var incoming = IncomingChannels()
+        var incoming = IncomingFlows()
         let session = try require(receive([0], bytes: [], &incoming, &services))
         expect(incoming.takeRequests(of: session).isEmpty)
-        expect(services.statistics.channelRefusals, equals: 1)
+        expect(services.statistics.flowRefusals, equals: 1)
     }
 
     @Test("an attempt is done in one term") func terms() throws {
         var services = ComponentRig.services()
-        var incoming = IncomingChannels()
+        var incoming = IncomingFlows()
         let session = try require(receive([0], &incoming, &services))
         let verdicts = [
             incoming.mayDo(session, in: group, term: Term(4)),
@@ -198,7 +198,7 @@ import Testing
         throws
     {
         let rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
-        rig.link(applyLevel: ApplyLevel.longCommands)
+        rig.link(featureVersion: FeatureVersion.longCommands)
         let client = rig.connect(2, .plain)
         for command in [["GETDEL", "key"], ["SET", "key", "new", "GET"]] {
             rig.lead(0, group: 1)

@@ -24,7 +24,7 @@ import Testing
         let client = rig.connect()
         rig.isDiskFull = true
         // Where a file system can't set room aside.
-        rig.folders[0].reservedByteCount = 0
+        rig.directories[0].reservedByteCount = 0
         for count in 0..<60 {
             let reply = rig.run([["SET", "{b}\(count)", Self.value]], on: client)
             if isRefused(reply) { return (rig, client, count) }
@@ -76,7 +76,7 @@ import Testing
     @Test("lose nothing that was acknowledged, also when the node restarts while full")
     func restart() throws {
         let (rig, _, count) = try full()
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 2000)
         let client = again.connect()
         for number in 0..<count {
@@ -87,8 +87,8 @@ import Testing
     @Test("a node that starts on one waits for room, if it has kept none", arguments: [0, 1 << 20])
     func start(reservedByteCount: Int) throws {
         let (rig, _, count) = try full()
-        rig.folders[0].reservedByteCount = reservedByteCount
-        let again = try LoopRig(folders: rig.folders, isDiskFull: true) {
+        rig.directories[0].reservedByteCount = reservedByteCount
+        let again = try LoopRig(directories: rig.directories, isDiskFull: true) {
             $0.parkMilliseconds = 100
         }
         expect(again.run([["PING"]], on: again.connect()), equals: "+PONG\r\n")
@@ -102,9 +102,9 @@ import Testing
             reply,
             equals: (reservedByteCount > 0
                 ? ":2000\r\n" : "-LOADING the node has just started, and \(reason)\r\n"))
-        let isReported = again.homePosts.contains { message in
+        let isReported = again.controlPlanePosts.contains { message in
             guard case .groupStatus(let reports) = message else { return false }
-            return reports.contains { $0.hindrance == .noRoom }
+            return reports.contains { $0.impairment == .noRoom }
         }
         expect(isReported, "or others would take the node for ready")
         again.isDiskFull = false
@@ -118,7 +118,7 @@ import Testing
         rig.found()
         let client = rig.connect()
         let large = String(repeating: "w", count: 70_000)
-        rig.folders[0].reservedByteCount = 0
+        rig.directories[0].reservedByteCount = 0
         rig.isDiskSlow = true
         expect(rig.run([["SET", "{b}1", "done"], ["GET", "{b}1"]], on: client), equals: "")
         // An entry that needs a file of its own, and one that waits for it.
@@ -158,20 +158,20 @@ import Testing
         let before = rig.counters().snapshotsTaken
         rig.isDiskFull = true
         // Where a file system can't set room aside.
-        rig.folders[0].reservedByteCount = 0
+        rig.directories[0].reservedByteCount = 0
         for number in 0..<10 {
             expect(rig.run([["SET", "{b}\(number)", Self.value]], on: client), equals: "+OK\r\n")
         }
         rig.advance(milliseconds: 3000)
         expect(rig.counters().snapshotsTaken, equals: before)
-        expect(rig.folders[0].contents.keys.allSatisfy { !$0.name.hasSuffix(".part") })
+        expect(rig.directories[0].contents.keys.allSatisfy { !$0.name.hasSuffix(".part") })
         expect(
             rig.run([["SET", "{b}1", "after"]], on: client), equals: "+OK\r\n", "the log has room")
         rig.isDiskFull = false
         rig.advance(milliseconds: 1500)
         expect(rig.counters().snapshotsTaken, above: before)
         let hash = rig.stateHash(of: 1)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 2000)
         expect(again.stateHash(of: 1), equals: hash)
     }
@@ -206,14 +206,16 @@ import Testing
 
     @Test("leave room for snapshots, which make room for the log") func reserve() throws {
         let (rig, client) = try longFull()
-        expect(rig.folders[0].reservedByteCount, above: 20_000)
+        expect(rig.directories[0].reservedByteCount, above: 20_000)
         expect(rig.counters().snapshotsTaken, equals: 0)
         // Many times what there is in segments.
         expect(write(rig, on: client, count: 500), above: 450)
         expect(rig.counters().snapshotsTaken, above: 3)
-        expect(rig.folders[0].contents.keys.count, below: 12, "\(rig.folders[0].contents.keys)")
+        expect(
+            rig.directories[0].contents.keys.count, below: 12, "\(rig.directories[0].contents.keys)"
+        )
         let hash = rig.stateHash(of: 1)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 2000)
         expect(again.stateHash(of: 1), equals: hash)
     }
@@ -238,16 +240,17 @@ import Testing
     @Test("refuse writes when that room is used up, and it is kept again when there is some")
     func usedUp() throws {
         let (rig, client) = try longFull()
-        let kept = rig.folders[0].reservedByteCount
-        rig.folders[0].reservedByteCount = 0
+        let kept = rig.directories[0].reservedByteCount
+        rig.directories[0].reservedByteCount = 0
         expect(write(rig, on: client, count: 300), below: 40)
         expect(rig.counters().snapshotsTaken, equals: 0)
         rig.isDiskFull = false
         rig.advance(milliseconds: 12_000)
         expect(rig.run([["SET", "{b}", "x"]], on: client), equals: "+OK\r\n")
-        expect(rig.folders[0].reservedByteCount, atLeast: kept / 2)
+        expect(rig.directories[0].reservedByteCount, atLeast: kept / 2)
         let info = rig.run([["INFO", "persistence"]], on: client)
-        expect(info.contains("martlet_snapshots_reserve:\(rig.folders[0].reservedByteCount)\r\n"))
+        expect(
+            info.contains("martlet_snapshots_reserve:\(rig.directories[0].reservedByteCount)\r\n"))
     }
 
     // MARK: A node among others
@@ -272,7 +275,7 @@ import Testing
 
     @Test("hand leaderships over, at once, and get none while full") func handover() throws {
         let rig = try cluster()
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         rig.setDisk(of: 0, isFull: true)
         let client = rig.connect(0)
         _ = fill(rig, on: client)

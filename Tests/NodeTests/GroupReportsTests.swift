@@ -14,8 +14,8 @@ import Testing
         var groups = GroupReports(node: NodeID(1), staleMilliseconds: 100)
         _ = groups.record(.sample(term: 2), leader: NodeID(2), now: at(0))
         _ = groups.record(.sample(term: 1), leader: NodeID(3), now: at(50))
-        expect(groups.fresh(.directory, now: at(99))?.leader, equals: NodeID(2))
-        expect(!groups.hasLeader(.directory, now: at(100)))
+        expect(groups.fresh(.metadata, now: at(99))?.leader, equals: NodeID(2))
+        expect(!groups.hasLeader(.metadata, now: at(100)))
     }
 
     @Test("requests are counted only within a term") func requests() {
@@ -33,12 +33,12 @@ import Testing
         var groups = GroupReports(node: NodeID(1), staleMilliseconds: 100)
         func isCurrent(after status: GroupStatus) -> Bool {
             _ = groups.record(own: status, loop: 0)
-            return groups.isDirectoryCurrent
+            return groups.isMetadataCurrent
         }
         expect(!isCurrent(after: .sample(applied: 3, last: 5)))
         expect(isCurrent(after: .sample(applied: 5, last: 9)))
         expect(!isCurrent(after: .sample(term: 2, applied: 5, last: 9)))
-        groups.drop(quarantined: [.init(group: .directory, replica: ReplicaID(1), reason: "")])
-        expectNil(groups.ledDirectory)
+        groups.drop(quarantined: [.init(group: .metadata, replica: ReplicaID(1), reason: "")])
+        expectNil(groups.ledMetadata)
     }
 }

@@ -4,7 +4,7 @@ import Primitives
 extension GroupStatus {
     /// A replica in a group whose leader is replica 1 on node 1.
     static func sample(
-        _ group: GroupID = .directory, replica: UInt64 = 1, term: UInt64 = 1, applied: UInt64 = 0,
+        _ group: GroupID = .metadata, replica: UInt64 = 1, term: UInt64 = 1, applied: UInt64 = 0,
         last: UInt64 = 0
     ) -> GroupStatus {
         let leader = Member(replica: ReplicaID(1), node: NodeID(1))

@@ -11,7 +11,7 @@ import Testing
         let client = rig.connect(0)
         expect(rig.run([["SET", "{b}", "0"]], on: client), equals: "+OK\r\n")
         rig.setDisk(of: 0, isHung: true)
-        // The others make the majority for the first; the second finds the journal busy.
+        // The others make the majority for the first; the second finds the WAL busy.
         expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
         expect(rig.run([["SET", "{b}", "2"]], on: client), equals: "")
         rig.advance(milliseconds: 250)

@@ -6,8 +6,8 @@ import Testing
 @testable import Telemetry
 
 @Suite("A node that has stored its logs but not applied them") struct LaggingNodeTests {
-    private func restartedWorld(seed: UInt64) throws -> HomeWorld {
-        let world = HomeWorld(seedCount: 3, seed: seed)
+    private func restartedWorld(seed: UInt64) throws -> ControlPlaneWorld {
+        let world = ControlPlaneWorld(seedCount: 3, seed: seed)
         try world.startAll()
         world.run(milliseconds: 15_000)
         world.kill(2)
@@ -15,7 +15,9 @@ import Testing
         world.adjust(2) { $0.unappliedCount = 1000 }
         try world.start(2)
         for node in (0..<2).compactMap(world.node) {
-            world.act(on: 2) { $0.linkUp(node, applyLevel: ApplyLevel.newest, now: $1, into: &$2) }
+            world.act(on: 2) {
+                $0.linkUp(node, featureVersion: FeatureVersion.newest, now: $1, into: &$2)
+            }
         }
         world.run(milliseconds: 12_000)
         return world

@@ -73,11 +73,12 @@ import Testing
         loaded.loadSources.users.add(
             LoadTally.Entry(name("app"), connectionCount: 1, bufferByteCount: 2, requestCount: 3))
         loaded.loadSources.keys.add(LoadTally.Entry(name("k", .whole(2)), requestCount: 4))
-        let message = HomeMessage.activity(loaded)
+        let message = ControlPlaneMessage.activity(loaded)
         try expect(
-            HomeMessage(decoding: message.encode(for: ApplyLevel.loadSources)), equals: message)
+            ControlPlaneMessage(decoding: message.encode(for: FeatureVersion.loadSources)),
+            equals: message)
         expect(
-            message.encode(for: ApplyLevel.loadSources - 1),
-            equals: HomeMessage.activity(plain).encode(for: ApplyLevel.loadSources - 1))
+            message.encode(for: FeatureVersion.loadSources - 1),
+            equals: ControlPlaneMessage.activity(plain).encode(for: FeatureVersion.loadSources - 1))
     }
 }

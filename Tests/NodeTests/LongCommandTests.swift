@@ -14,14 +14,14 @@ import Topology
     private static let counted = "$3\r\n300\r\n"
 
     private func rig(
-        inlineWork: [Int] = [20_000, 0, 8 << 20], level: UInt16 = ApplyLevel.newest,
+        inlineWork: [Int] = [20_000, 0, 8 << 20], featureVersion: UInt16 = FeatureVersion.newest,
         _ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
     ) throws -> ClusterRig {
         let rig = try ClusterRig { node, settings in
             (settings.inlineWork, settings.unknownMilliseconds) = (inlineWork[node], 1000)
             adjust(node, &settings)
         }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         return rig
     }
 
@@ -195,8 +195,8 @@ import Topology
     }
 
     @Test("below level 11 a script ends at the former limit and keeps its writes")
-    func formerLevel() throws {
-        let rig = try rig(level: ApplyLevel.longCommands - 1)
+    func formerFeatureVersion() throws {
+        let rig = try rig(featureVersion: FeatureVersion.longCommands - 1)
         let reply = ask(rig, "EVAL", "redis.call('SET', 'n', 1) while true do end", "0")
         expect(reply.contains("done 4000000 units") && rig.jobCount == 0)
         expect(ask(rig, "GET", "n"), equals: "$1\r\n1\r\n")

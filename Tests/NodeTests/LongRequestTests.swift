@@ -19,16 +19,18 @@ import Topology
             adjust(&settings)
         }
         rig.found()
-        let level = NodeLevel(node: LoopRig.node, level: ApplyLevel.newest)
-        rig.post(.proposeDirectory(.setLevels([level])), to: 0)
+        let featureVersion = NodeFeatureVersion(
+            node: LoopRig.node, featureVersion: FeatureVersion.newest)
+        rig.post(.proposeMetadata(.setFeatureVersions([featureVersion])), to: 0)
         rig.advance(milliseconds: 200)
         return rig
     }
 
     /// Three nodes that know what the others can apply.
-    private static func cluster(applyLevel: UInt16 = ApplyLevel.newest) throws -> ClusterRig {
+    private static func cluster(featureVersion: UInt16 = FeatureVersion.newest) throws -> ClusterRig
+    {
         let rig = try ClusterRig { _, settings in settings.partByteCount = 100 }
-        rig.link(applyLevel: applyLevel)
+        rig.link(featureVersion: featureVersion)
         return rig
     }
 
@@ -105,7 +107,7 @@ import Topology
         rig.endTurn()
         for _ in 0..<5 { rig.finishDiskRequest() }
         expect(rig.partByteCount, above: 0)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 3000)
         expect(again.run([["EXISTS", "{b}long"]], on: again.connect()), equals: ":0\r\n")
         expect(again.partByteCount, equals: 0)
@@ -137,8 +139,10 @@ import Topology
 
     @Test("reach nodes in one piece that don't know parts", arguments: [0, 2])
     func olderNodes(asked: Int) throws {
-        for (level, isWhole) in [(ApplyLevel.first, true), (ApplyLevel.newest, false)] {
-            let rig = try Self.cluster(applyLevel: level)
+        for (featureVersion, isWhole) in [
+            (FeatureVersion.first, true), (FeatureVersion.newest, false),
+        ] {
+            let rig = try Self.cluster(featureVersion: featureVersion)
             expect(rig.largestFrameByteCount, below: Self.value.utf8.count)
             expect(
                 rig.run([["SET", "{b}a", Self.value]], on: rig.connect(asked, .plain)),
@@ -193,7 +197,7 @@ import Topology
 
     private func part(_ range: Range<Int>, of request: [UInt8]) -> [UInt8] {
         var bytes = ByteBuffer()
-        EntryPayload.begin(in: &bytes, level: ApplyLevel.first, seed: 1)
+        EntryPayload.begin(in: &bytes, featureVersion: FeatureVersion.first, seed: 1)
         EntryPayload.append(part: range, of: request.span, to: &bytes)
         var arena = ByteArena()
         let payload = EntryPayload.end(&bytes, commandCount: 1, into: &arena).array

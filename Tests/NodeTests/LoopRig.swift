@@ -9,16 +9,16 @@ import Topology
 @testable import Sessions
 @testable import Telemetry
 
-/// A folder in memory.
-final class MemoryFolder: JournalDisk {
-    var contents = SortedMap<JournalFile, [UInt8]>()
+/// A directory in memory.
+final class MemoryDirectory: WALDisk {
+    var contents = SortedMap<WALFile, [UInt8]>()
     /// The reserve for snapshots, which they use while the disk is full.
     var reservedByteCount = 0
     /// How much of it was freed for files of the log on a full disk.
     var givenByteCount = 0
 
-    func files() throws(DiskFailure) -> [JournalFile] { contents.keys }
-    func read(_ file: JournalFile) throws(DiskFailure) -> [UInt8] { contents[file] ?? [] }
+    func files() throws(DiskFailure) -> [WALFile] { contents.keys }
+    func read(_ file: WALFile) throws(DiskFailure) -> [UInt8] { contents[file] ?? [] }
 
     func carryOut(_ request: DiskRequest) {
         switch request {
@@ -69,7 +69,7 @@ final class MemoryFolder: JournalDisk {
 final class LoopRig {
     static let node = NodeID(7)
 
-    let folders: [MemoryFolder]
+    let directories: [MemoryDirectory]
     private(set) var cores: [LoopRigCore] = []
     private(set) var now = Moment(
         boot: Instant(nanoseconds: 1_000_000_000), wallMilliseconds: 1_700_000_000_000)
@@ -88,35 +88,35 @@ final class LoopRig {
     private(set) var log: [String] = []
     /// How often the shell was asked to give free memory back.
     private(set) var purgeCount = 0
-    /// What the loops have told the home.
-    private(set) var homePosts: [CoreMessage] = []
+    /// What the loops have told the control plane.
+    private(set) var controlPlanePosts: [CoreMessage] = []
     /// For each turn of the first loop since ``startRecordingTurns()``, how far each group was applied.
     private(set) var recordedTurns: [[LogIndex]]?
     /// How much a client takes of its output each time there is more.
     var socketByteCount = Int.max
 
     init(
-        folders: [MemoryFolder] = [MemoryFolder()], durability: Durability = .sync,
+        directories: [MemoryDirectory] = [MemoryDirectory()], durability: Durability = .sync,
         isDiskFull: Bool = false, adjust: (inout LoopSettings) -> Void = { _ in }
     ) throws {
-        self.folders = folders
+        self.directories = directories
         self.isDiskFull = isDiskFull
-        waiting = folders.map { _ in [] }
-        waitingSnapshots = folders.map { _ in [] }
-        for (index, folder) in folders.enumerated() {
-            let journal = JournalSettings(segmentByteCount: 1 << 16, durability: durability)
-            var settings = LoopSettings(nodeID: Self.node, journal: journal)
+        waiting = directories.map { _ in [] }
+        waitingSnapshots = directories.map { _ in [] }
+        for (index, directory) in directories.enumerated() {
+            let wal = WALSettings(segmentByteCount: 1 << 16, durability: durability)
+            var settings = LoopSettings(nodeID: Self.node, wal: wal)
             settings.loopIndex = index
-            settings.loopCount = folders.count
+            settings.loopCount = directories.count
             settings.durability = durability
             adjust(&settings)
-            let recovery = try Journal.recover(
-                from: folder, settings: settings.journal, deferral: .ofShards, bootID: 1, seed: 3,
+            let recovery = try WriteAheadLog.recover(
+                from: directory, settings: settings.wal, deferral: .ofShards, bootID: 1, seed: 3,
                 now: now)
             cores.append(
                 LoopRigCore(
                     try LoopCore(
-                        settings: settings, recovery: recovery, disk: folder, bootID: 1, seed: 5,
+                        settings: settings, recovery: recovery, disk: directory, bootID: 1, seed: 5,
                         now: now)))
         }
         for core in cores { core.core.start(now: now) }
@@ -126,13 +126,13 @@ final class LoopRig {
     static let member = Member(replica: ReplicaID(1), node: node)
 
     /// What makes a cluster of this node alone.
-    static func founding(_ plainDatabaseZero: DatabaseID) -> [DirectoryCommand] {
+    static func bootstrap(_ plainDatabaseZero: DatabaseID) -> [MetadataCommand] {
         let address = Address(host: "127.0.0.1", port: 7000)
         return [
             .createCluster(
-                ClusterFounding(
+                ClusterBootstrap(
                     clusterID: ClusterID(9), name: "rig", hashSecret: 11, replicationFactor: 1,
-                    founders: [member], plainDatabaseZero: plainDatabaseZero)),
+                    initialMembers: [member], plainDatabaseZero: plainDatabaseZero)),
             .registerNode(
                 node,
                 AdvertisedAddresses(peer: address, cluster: address, plain: address, admin: address)
@@ -141,7 +141,7 @@ final class LoopRig {
     }
 
     /// What gives it two shards.
-    static var shards: DirectoryCommand {
+    static var shards: MetadataCommand {
         let plan = { (number: UInt32, slots: ClosedRange<UInt16>) in
             ShardPlan(
                 id: GroupID(number), nodes: [node], preferredLeader: node, slots: [slots])
@@ -149,22 +149,22 @@ final class LoopRig {
         return .createShards([plan(1, 0...8191), plan(2, 8192...16383)])
     }
 
-    /// Founds a cluster of this node alone, with two shards.
+    /// Bootstraps a cluster of this node alone, with two shards.
     ///
     /// - Parameters:
     ///   - plainDatabaseZero: `nil`: as the loops' settings say.
     ///   - parameters: What is set before there are shards.
     func found(_ plainDatabaseZero: DatabaseID? = nil, parameters: [ParameterValue] = []) {
-        post(.hostDirectory(Self.member.replica, Configuration(voters: [Self.member])), to: 0)
+        post(.hostMetadata(Self.member.replica, Configuration(voters: [Self.member])), to: 0)
         advance(milliseconds: 1000)
         let zero = plainDatabaseZero ?? cores[0].core.services.settings.plainDatabaseZero
-        for command in Self.founding(zero) { post(.proposeDirectory(command), to: 0) }
+        for command in Self.bootstrap(zero) { post(.proposeMetadata(command), to: 0) }
         if !parameters.isEmpty {
             let mark = ParameterChangeMark(process: 1, number: 1)
             let change = ParameterChange(node: Self.node, mark: mark, values: parameters)
-            post(.proposeDirectory(.setParameters(change)), to: 0)
+            post(.proposeMetadata(.setParameters(change)), to: 0)
         }
-        post(.proposeDirectory(Self.shards), to: 0)
+        post(.proposeMetadata(Self.shards), to: 0)
         advance(milliseconds: 1000)
     }
 
@@ -249,8 +249,8 @@ final class LoopRig {
 
     /// The changes of parameters that clients have asked for.
     var changes: [(ticket: UInt64, values: [ParameterValue])] {
-        homePosts.compactMap { message in
-            if case .changeDirectory(let ticket, .parameters(let values)) = message {
+        controlPlanePosts.compactMap { message in
+            if case .changeMetadata(let ticket, .parameters(let values)) = message {
                 (ticket, values)
             } else {
                 nil
@@ -258,10 +258,10 @@ final class LoopRig {
         }
     }
 
-    /// As the home knows it.
-    var directoryEpoch: UInt64 {
-        homePosts.reduce(0) { epoch, message in
-            if case .directory(let state) = message { max(epoch, state.epoch) } else { epoch }
+    /// As the control plane knows it.
+    var metadataEpoch: UInt64 {
+        controlPlanePosts.reduce(0) { epoch, message in
+            if case .metadata(let state) = message { max(epoch, state.epoch) } else { epoch }
         }
     }
 
@@ -276,7 +276,7 @@ final class LoopRig {
     }
 
     func post(_ message: CoreMessage, to loop: Int) {
-        cores[loop].core.received(message, from: .home, now: now)
+        cores[loop].core.received(message, from: .controlPlane, now: now)
         settle()
     }
 
@@ -342,7 +342,7 @@ final class LoopRig {
             process: ProcessMeasures(
                 usage: usage, virtualByteCount: 8192, descriptorCount: 20, descriptorLimit: 1024,
                 startMilliseconds: 1_700_000_000_500),
-            folder: FolderMeasures(byteCount: 100, freeByteCount: 700, diskByteCount: 1000))
+            directory: DirectoryMeasures(byteCount: 100, freeByteCount: 700, diskByteCount: 1000))
         return MetricsText.page(cores.map { $0.core.metrics() }, measures, version: "1")
     }
     func counters(loop: Int = 0) -> LoopStatistics { cores[loop].core.counters }
@@ -388,12 +388,12 @@ final class LoopRig {
     private func complete(_ loop: Int) {
         let request = waiting[loop].removeFirst()
         guard case .createSegment = request else {
-            folders[loop].carryOut(request)
+            directories[loop].carryOut(request)
             return cores[loop].core.diskCompleted(.done, now: now)
         }
         cores[loop].core.diskCompleted(.done, now: now)
-        let isRefused = isDiskFull && !folders[loop].takeGiven(for: request)
-        if !isRefused { folders[loop].carryOut(request) }
+        let isRefused = isDiskFull && !directories[loop].takeGiven(for: request)
+        if !isRefused { directories[loop].carryOut(request) }
         cores[loop].core.segmentMade(
             isRefused ? .full(code: refusalCode, operation: "make a segment") : .done, now: now)
     }
@@ -410,8 +410,8 @@ final class LoopRig {
 
     private func completeSnapshotRequest(_ loop: Int) {
         let request = waitingSnapshots[loop].removeFirst()
-        let folder = folders[loop]
-        let outcome = isDiskFull ? folder.carryOutWhenFull(request) : folder.carryOut(request)
+        let directory = directories[loop]
+        let outcome = isDiskFull ? directory.carryOutWhenFull(request) : directory.carryOut(request)
         cores[loop].core.snapshotCompleted(outcome, now: now)
     }
 
@@ -425,7 +425,7 @@ final class LoopRig {
             cores[target].core.received(message, from: .loop(loop), now: now)
         case .relay(let work, let target):
             cores[target].core.received(relayed: work, from: loop, now: now)
-        case .post(let message, .home): homePosts.append(message)
+        case .post(let message, .controlPlane): controlPlanePosts.append(message)
         case .log(_, let text): log.append(text)
         case .releaseFreeMemory: purgeCount += 1
         case .work(let job):
@@ -438,7 +438,7 @@ final class LoopRig {
     }
 }
 
-extension MemoryFolder {
+extension MemoryDirectory {
     /// Whether there is room for a segment after all, because some was freed for it.
     func takeGiven(for request: DiskRequest) -> Bool {
         guard case .createSegment(_, let byteCount) = request, byteCount <= givenByteCount

@@ -27,7 +27,7 @@ import Topology
         rig.advance(milliseconds: 2000)
         expect(rig.inspect(2) == nil && rig.quarantines(2) == [.unknown])
 
-        rig.tell(2, loop: 1, .usersAreCurrent(DirectoryState()))
+        rig.tell(2, loop: 1, .usersAreCurrent(ClusterMetadata()))
         nameOriginal()
         // Any change of the metadata makes the node host what is planned for it.
         rig.link()
@@ -63,7 +63,7 @@ import Topology
         let (lost, new) = (ReplicaID(50), ReplicaID(51))
         func hosted(after leader: Int, names replica: ReplicaID) -> ReplicaID? {
             rig.tell(
-                2, .currentReplica(.directory, replica, empty, from: ClusterRig.nodeID(leader)))
+                2, .currentReplica(.metadata, replica, empty, from: ClusterRig.nodeID(leader)))
             return rig.inspect(2, group: 0)?.replica
         }
         expect(hosted(after: 0, names: lost), equals: lost)

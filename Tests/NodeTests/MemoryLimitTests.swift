@@ -132,7 +132,7 @@ import Topology
     }
 
     @Test("all loops of a node have one limit") func loops() throws {
-        let rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()]) {
+        let rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()]) {
             $0.limits.memoryByteCount = 100_000
         }
         rig.found()

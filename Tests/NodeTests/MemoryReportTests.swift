@@ -13,7 +13,7 @@ import Topology
 
     /// A node of two loops, with a key of 10,000 bytes in each.
     private func makeRig() throws -> LoopRig {
-        let rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()]) {
+        let rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()]) {
             $0.host = Self.host
             $0.limits.memoryByteCount = 1 << 30
         }
@@ -68,8 +68,9 @@ import Topology
         let evicts = policy != "noeviction"
         let rig = try LoopRig { $0.limits.memoryByteCount = 200_000 }
         rig.found(parameters: [ParameterValue("maxmemory-policy", policy)])
-        let level = NodeLevel(node: LoopRig.node, level: ApplyLevel.newest)
-        rig.post(.proposeDirectory(.setLevels([level])), to: 0)
+        let featureVersion = NodeFeatureVersion(
+            node: LoopRig.node, featureVersion: FeatureVersion.newest)
+        rig.post(.proposeMetadata(.setFeatureVersions([featureVersion])), to: 0)
         rig.advance(milliseconds: 200)
         let client = rig.connect()
         for number in 0..<300 {
@@ -79,7 +80,7 @@ import Topology
             rig.advance(milliseconds: 10)
         }
         var (use, activity) = (MemoryUse(), LoopActivity())
-        for message in rig.homePosts {
+        for message in rig.controlPlanePosts {
             if case .condition(_, let memory) = message { use = memory }
             if case .activity(let last) = message { activity = last }
         }

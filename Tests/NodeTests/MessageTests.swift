@@ -9,11 +9,11 @@ import Topology
 @Suite("Messages, events and tracking") struct MessageTests {
     private let rig: ClusterRig
 
-    init() throws { try self.init(level: ApplyLevel.newest) }
+    init() throws { try self.init(featureVersion: FeatureVersion.newest) }
 
-    private init(level: UInt16) throws {
+    private init(featureVersion: UInt16) throws {
         rig = try ClusterRig { _, settings in settings.unknownMilliseconds = 5000 }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         rig.advance(milliseconds: 300)
     }
 
@@ -145,11 +145,11 @@ import Topology
     @Test("during an upgrade, a transfer loses nothing and a crash hides no gap")
     func belowLoggedMessages() throws {
         for check in [Self.handOver, Self.death, Self.committedAndLost, Self.committedAndSent] {
-            check(try Self(level: ApplyLevel.loggedMessages - 1))()
+            check(try Self(featureVersion: FeatureVersion.loggedMessages - 1))()
         }
     }
 
-    /// The death of a home disconnects its subscribers and those of patterns, and no others.
+    /// The death of an owner disconnects its subscribers and those of patterns, and no others.
     private func death() {
         rig.lead(1, group: 2)
         let clients = [["SUBSCRIBE", "b"], ["PSUBSCRIBE", "x*"], ["SSUBSCRIBE", "a"]].map {
@@ -173,7 +173,7 @@ import Topology
     }
 
     @Test("SUBSCRIBE without a home is refused after five seconds")
-    func noHome() {
+    func noOwner() {
         rig.deliversBulk = { _, _ in false }
         let subscriber = client(["SUBSCRIBE", "b"])
         rig.advance(milliseconds: 5100)
@@ -240,9 +240,9 @@ import Topology
     }
 
     @Test("a script knows no PUBLISH below its level, like a replica of the release before")
-    func level() throws {
+    func featureVersion() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.scripts)
+        rig.link(featureVersion: FeatureVersion.scripts)
         let client = rig.connect(0, .plain)
         for script in ["redis.call('PUBLISH', 'a', 1)", "redis.acl_check_cmd('PUBLISH', 'a', 1)"] {
             expect(rig.run([["EVAL", script, "0"]], on: client).hasPrefix("-ERR"), "\(script)")
@@ -256,11 +256,11 @@ import Topology
         let subscriber = client(["SUBSCRIBE", "__keyspace@0__:l"])
         _ = ask("RPUSH", "l", "old")
         _ = ask("LPOP", "l")
-        let waiter = client(["BLPOP", "l", "0"])
+        let blockedClient = client(["BLPOP", "l", "0"])
         _ = rig.run(
             [["MULTI"], ["RPUSH", "l", "x"], ["SET", "k", "v"], ["EXEC"]],
             on: rig.connect(1, .plain))
-        expect(rig.take(waiter), equals: resp(["l", "x"]))
+        expect(rig.take(blockedClient), equals: resp(["l", "x"]))
         let events = ["rpush", "lpop", "del"].map { message("__keyspace@0__:l", $0) }.joined()
         expect(rig.take(subscriber), equals: events + events)
         rig.advance(milliseconds: 500)

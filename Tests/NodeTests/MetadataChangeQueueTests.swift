@@ -8,21 +8,21 @@ import Topology
 
 @Suite("The queue of parameter changes") struct MetadataChangeQueueTests {
     private struct Rig {
-        var directory = DirectoryState()
+        var metadata = ClusterMetadata()
         var queue: MetadataChangeQueue
-        private var effects: [HomeEffect] = []
+        private var effects: [ControlPlaneEffect] = []
 
         /// Queues changes with the tickets 1 to 3, of which two fit.
         init() {
             let (node, address) = (NodeID(1), Address(host: "a", port: 1))
             let addresses = AdvertisedAddresses(
                 peer: address, cluster: address, plain: address, admin: address)
-            let founding = ClusterFounding(
+            let bootstrap = ClusterBootstrap(
                 clusterID: ClusterID(9), name: "demo", hashSecret: 1, replicationFactor: 1,
-                founders: [Member(replica: ReplicaID(1), node: node)])
-            _ = directory.apply(.createCluster(founding))
-            _ = directory.apply(.registerNode(node, addresses))
-            var settings = HomeSettings(
+                initialMembers: [Member(replica: ReplicaID(1), node: node)])
+            _ = metadata.apply(.createCluster(bootstrap))
+            _ = metadata.apply(.registerNode(node, addresses))
+            var settings = ControlPlaneSettings(
                 cluster: ClusterSettings(name: "demo", seeds: []), labels: NodeLabels(),
                 addresses: addresses)
             settings.maxParameterChangeCount = 2
@@ -30,16 +30,16 @@ import Topology
             for ticket in UInt64(1)...3 {
                 _ = queue.add(
                     .parameters([ParameterValue("timeout", "\(ticket)")]), ticket: ticket, loop: 0,
-                    in: directory,
+                    in: metadata,
                     now: .zero, into: &effects)
             }
         }
 
-        mutating func advance(to milliseconds: Int) -> DirectoryCommand? {
+        mutating func advance(to milliseconds: Int) -> MetadataCommand? {
             let now = Instant.zero.advanced(milliseconds: milliseconds)
-            let command = queue.advance(in: directory, now: now, into: &effects)
+            let command = queue.advance(in: metadata, now: now, into: &effects)
             if command != nil { queue.noteSubmitted(now: now) }
-            queue.confirmPropagated(in: directory, now: now, into: &effects) { _ in true }
+            queue.confirmPropagated(in: metadata, now: now, into: &effects) { _ in true }
             return command
         }
 
@@ -62,7 +62,7 @@ import Topology
         let first = try require(rig.advance(to: 0))
         expectNil(rig.advance(to: 499))
         expect(rig.advance(to: 500), equals: first)
-        _ = rig.directory.apply(first)
+        _ = rig.metadata.apply(first)
         let second = try require(rig.advance(to: 501))
         expect(second != first)
         expect(rig.replies, equals: ["3 TRYAGAIN", "1 OK"])

@@ -8,36 +8,36 @@ import Topology
 @testable import ControlPlane
 
 @Suite("A node's return to the cluster metadata") struct MetadataRecoveryTests {
-    private func makeWorld() throws -> (world: HomeWorld, follower: Int) {
-        let world = HomeWorld(seedCount: 3, seed: 1)
+    private func makeWorld() throws -> (world: ControlPlaneWorld, follower: Int) {
+        let world = ControlPlaneWorld(seedCount: 3, seed: 1)
         world.shardCount = 1
         try world.startAll()
         world.run(milliseconds: 8000)
-        let leader = try require(world.groups[.directory]?.leader?.node)
+        let leader = try require(world.groups[.metadata]?.leader?.node)
         return (world, try require((0..<3).first { world.node($0) != leader }))
     }
 
     /// Quarantines a node's metadata replica, and runs until the leader proposes its replacement.
-    private func quarantine(_ index: Int, in world: HomeWorld) throws -> ReplicaID {
+    private func quarantine(_ index: Int, in world: ControlPlaneWorld) throws -> ReplicaID {
         let replica = try require(world.machines[index].replica)
-        let command = DirectoryCommand.replaceDirectoryReplica(
+        let command = MetadataCommand.replaceMetadataReplica(
             try require(world.node(index)), leaving: replica)
         func isProposed() -> Bool { world.log.contains { $0.command == command } }
         world.quarantine(
-            index, QuarantinedReplica(group: .directory, replica: replica, reason: "corrupt"))
+            index, QuarantinedReplica(group: .metadata, replica: replica, reason: "corrupt"))
         for _ in 0..<500 where !isProposed() { world.run(milliseconds: 10) }
         try require(isProposed())
         return replica
     }
 
     /// The state of a learner that has applied changes which all voters then lost in a power failure.
-    private func withLostChanges(_ state: DirectoryState) -> DirectoryState {
+    private func withLostChanges(_ state: ClusterMetadata) -> ClusterMetadata {
         var state = state
         for number: UInt64 in 1...10 {
             let change = ParameterChange(
                 node: state.nodes.keys[0], mark: ParameterChangeMark(process: 1, number: number),
                 values: [ParameterValue("timeout", "\(1000 + number)")])
-            expect(state.apply(DirectoryCommand.setParameters(change).encode()), equals: .applied)
+            expect(state.apply(MetadataCommand.setParameters(change).encode()), equals: .applied)
         }
         return state
     }
@@ -59,11 +59,11 @@ import Topology
     func lostChangesInEventLoop() throws {
         let rig = try ClusterRig()
         let lost = withLostChanges(rig.metadata(2))
-        rig.tell(2, .directory(lost))
+        rig.tell(2, .metadata(lost))
         rig.link()
         try require(rig.metadata(2) == lost)
         let old = try require(rig.inspect(2, group: 0)?.replica)
-        rig.propose(.replaceDirectoryReplica(ClusterRig.nodeID(2), leaving: old))
+        rig.propose(.replaceMetadataReplica(ClusterRig.nodeID(2), leaving: old))
         rig.advance(milliseconds: 300)
         try require(rig.metadata(0).epoch < lost.epoch)
         expect(rig.metadata(2) == rig.metadata(0))
@@ -71,21 +71,21 @@ import Topology
 
     @Test("the control plane drops them too") func lostChangesInControlPlane() throws {
         let (world, follower) = try makeWorld()
-        let home = try require(world.machines[follower].home)
-        let lost = withLostChanges(home.core.directory)
+        let controlPlane = try require(world.machines[follower].controlPlane)
+        let lost = withLostChanges(controlPlane.core.metadata)
         world.act(on: follower) {
-            $0.received(.directory(lost), from: .loop(0), now: $1, into: &$2)
+            $0.received(.metadata(lost), from: .loop(0), now: $1, into: &$2)
         }
-        try require(home.core.directory == lost)
+        try require(controlPlane.core.metadata == lost)
         _ = try quarantine(follower, in: world)
         world.run(milliseconds: 1000)
-        try require(world.machines[follower].directory.epoch < lost.epoch)
-        expect(home.core.directory == world.machines[follower].directory)
+        try require(world.machines[follower].metadata.epoch < lost.epoch)
+        expect(controlPlane.core.metadata == world.machines[follower].metadata)
     }
 
     @Test("nodes whose seeds are gone find each other at the addresses in their WALs")
     func withoutSeeds() throws {
-        let world = HomeWorld(seedCount: 1, extraCount: 2, seed: 1)
+        let world = ControlPlaneWorld(seedCount: 1, extraCount: 2, seed: 1)
         (world.shardCount, world.replicationFactor) = (1, 1)
         try world.startAll()
         world.run(milliseconds: 8000)

@@ -38,7 +38,7 @@ import Topology
     func settled() throws {
         let rig = try ClusterRig()
         for node in 1...2 { rig.setDisk(of: node, isHung: true) }
-        rig.setDirectoryLearners([Member(replica: ReplicaID(77), node: Self.absent)])
+        rig.setMetadataLearners([Member(replica: ReplicaID(77), node: Self.absent)])
         rig.advance(milliseconds: 20)
         let begun = try require(rig.status(0, group: 0))
         expect(begun.configuration.learners.map(\.node) == [Self.absent] && !begun.isSettled)
@@ -123,7 +123,7 @@ import Topology
         }
         let first = try require(rig.leader(of: 1))
         check(first)
-        // Somebody else leads now, and this node's home has heard of it.
+        // Somebody else leads now, and this node's control plane has heard of it.
         rig.lead(first == 1 ? 3 : 1)
         let second = try require(rig.leader(of: 1))
         let term = try require(rig.inspect(second)?.term)
@@ -135,7 +135,7 @@ import Topology
         check(second)
         let target = try require(rig.inspect(second)?.configuration.voters)
         rig.propose(.confirmReplicas(GroupID(1), target.map(\.replica)))
-        // Until the node has heard that the directory says so.
+        // Until the node has heard that the metadata says so.
         rig.advance(milliseconds: 500)
         check(second)
         rig.tell(node, .dropReplica(GroupID(1), try require(rig.inspect(node)?.replica)))
@@ -172,7 +172,7 @@ import Topology
         rig.advance(milliseconds: 2000)
         let moved = try require(rig.inspect(0)?.configuration)
         _ = recovered.apply(.moveReplica(GroupID(1), leaving: leaving, to: ClusterRig.nodeID(4)))
-        rig.tell(0, .directory(recovered))
+        rig.tell(0, .metadata(recovered))
         let reused = try require(
             rig.metadata(0).shards[GroupID(1)]?.replica(on: ClusterRig.nodeID(4)))
         rig.advance(milliseconds: 500)
@@ -207,7 +207,7 @@ import Topology
     @Test("a leader whose directory is older than its shard's members takes no move back")
     func staleLeader() throws {
         let rig = try ClusterRig(count: 4, spareCount: 1)
-        rig.delivers = { _, to, message in to != 1 || message.group != .directory }
+        rig.delivers = { _, to, message in to != 1 || message.group != .metadata }
         try Self.move(from: 2, in: rig, to: 3)
         rig.advance(milliseconds: 2000)
         let moved = try require(rig.inspect(0)?.configuration)

@@ -27,10 +27,11 @@ import Topology
 
     /// A node of two loops.
     private func makeRig() throws -> LoopRig {
-        let rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()])
+        let rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()])
         rig.found(.sharded)
-        let level = NodeLevel(node: LoopRig.node, level: ApplyLevel.newest)
-        rig.post(.proposeDirectory(.setLevels([level])), to: 0)
+        let featureVersion = NodeFeatureVersion(
+            node: LoopRig.node, featureVersion: FeatureVersion.newest)
+        rig.post(.proposeMetadata(.setFeatureVersions([featureVersion])), to: 0)
         rig.advance(milliseconds: 200)
         return rig
     }
@@ -68,7 +69,7 @@ import Topology
 
     @Test("is not sent to a node that couldn't read it") func olderNode() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.eviction - 1)
+        rig.link(featureVersion: FeatureVersion.eviction - 1)
         let client = rig.connect(1, .plain)
         let found = try isUse(
             [["GET", "b"]], run: { rig.run($0, on: client) }, advance: rig.advance(milliseconds:))

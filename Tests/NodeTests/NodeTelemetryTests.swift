@@ -29,7 +29,7 @@ import Testing
         ]
         telemetry.record(slow, loop: 1)
         telemetry.record(LoopActivity(), loop: 1)
-        expect(telemetry.takeActivity(folder: nil, now: at(0)).slowCommands.count, equals: 1)
-        expect(telemetry.takeActivity(folder: nil, now: at(1)).slowCommands.isEmpty)
+        expect(telemetry.takeActivity(directory: nil, now: at(0)).slowCommands.count, equals: 1)
+        expect(telemetry.takeActivity(directory: nil, now: at(1)).slowCommands.isEmpty)
     }
 }

@@ -6,8 +6,8 @@ import Testing
 @testable import NodeProtocol
 
 @Suite("ONCE") struct OnceTests {
-    private func founded() throws -> LoopRig {
-        let rig = try LoopRig(folders: [MemoryFolder()])
+    private func bootstrapped() throws -> LoopRig {
+        let rig = try LoopRig(directories: [MemoryDirectory()])
         rig.found()
         return rig
     }
@@ -26,7 +26,7 @@ import Testing
 
     @Test("a repeated transaction does nothing and answers the same", arguments: listeners)
     func repeated(listener: ListenerKind) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let (client, other) = (rig.connect(listener), rig.connect(listener))
         let requests = transaction(["INCR", "{t}n"], ["HGET", "{t}n", "f"], ["GET", "{t}n"])
         let reply = exec(requests, rig, on: client)
@@ -45,7 +45,7 @@ import Testing
 
     @Test("the replies are looked up before the watched keys, and an aborted EXEC keeps none")
     func watched() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         func attempt(after change: [String]) -> String {
             _ = rig.run([["WATCH", "{t}n"], change], on: client)
@@ -59,7 +59,7 @@ import Testing
 
     @Test("other commands under the same key, long replies and another protocol have their errors")
     func errors() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = exec(transaction(["INCR", "{t}n"]), rig, on: client)
         expect(exec(transaction(["INCR", "{t}m"]), rig, on: client).hasPrefix("-ONCEMISMATCH "))
@@ -76,7 +76,7 @@ import Testing
 
     @Test("it comes right behind MULTI, and nothing is queued whose reply is one server's alone")
     func queueing() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for requests in [
             [["SET", "{t}k", "1"], ["ONCE", "{t}o", "PX", "5"]], [["ONCE", "{t}o", "PX", "0"]],

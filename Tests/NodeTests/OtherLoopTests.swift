@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test("move with their leader, and are done once") func moves() {
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let client = rig.connect(0)
         expect(rig.run([["INCR", "{b}"]], on: client), equals: ":1\r\n")
         rig.lead(1, group: 1)
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test("can be asked of a replica that doesn't lead") func replicas() {
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         rig.lead(1, group: 1)
         let before = rig.stateHash(0)
         expect(rig.run([["DEBUG", "SPOIL", "{b}7"]], on: rig.connect(0)), equals: "+OK\r\n")

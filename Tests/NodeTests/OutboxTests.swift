@@ -10,7 +10,7 @@ import Testing
 
 @Suite("What leaves a loop, alone") struct OutboxTests {
     private let other = NodeID(9)
-    private let channel = ChannelKey(
+    private let flow = FlowKey(
         connection: ConnectionID(index: 1, generation: 0), group: GroupID(3))
 
     private func frames(_ effects: [LoopEffect]) -> [(NodeID, FrameType)] {
@@ -21,7 +21,7 @@ import Testing
 
     private func request(_ number: UInt32) -> ForwardItem {
         .request(
-            of: channel, ForwardNumber(attempt: 0, number: number),
+            of: flow, ForwardNumber(attempt: 0, number: number),
             at: KeyLocation(sharded: SlotID(1)), version: .two, .first, touchesKeys: true, nil)
     }
 
@@ -38,8 +38,8 @@ import Testing
 
     @Test("replies wait for a link, requests are lost with theirs") func links() {
         var services = ComponentRig.services()
-        let address = ChannelAddress(
-            key: channel, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
+        let address = FlowAddress(
+            key: flow, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
             attempt: 0)
         var reply = ByteBuffer([43, 13, 10])
         services.outbox.sendReply(&reply, sequence: 0, to: address)
@@ -58,8 +58,8 @@ import Testing
         var services = ComponentRig.services()
         services.outbox.linkChanged(
             other, .bulk, isUp: true, takesSizes: true, now: ComponentRig.now)
-        let address = ChannelAddress(
-            key: channel, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
+        let address = FlowAddress(
+            key: flow, origin: ForwardOrigin.Key(node: other, loop: 0), incarnation: 5,
             attempt: 2)
         let late = ForwardNumber(attempt: 1, number: 0)
         var reply = ByteBuffer([43, 13, 10])

@@ -7,7 +7,7 @@ struct OutputTests {
     private let value = String(repeating: "v", count: 60_000)
     private var reply: String { "$60000\r\n\(value)\r\n" }
 
-    private func founded() throws -> LoopRig {
+    private func bootstrapped() throws -> LoopRig {
         let rig = try LoopRig {
             $0.limits.outputCloseByteCount = 10_000
             $0.limits.outputCloseMilliseconds = 5000
@@ -18,7 +18,7 @@ struct OutputTests {
 
     @Test("a client that takes none of much is closed, in time and not before")
     func closed() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(rig.run([["SET", "k", value]], on: client), equals: "+OK\r\n")
         rig.socketByteCount = 0
@@ -35,7 +35,7 @@ struct OutputTests {
 
     @Test("a client that takes little at a time, or has little waiting, stays")
     func stays() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         let idle = rig.connect()
         expect(rig.run([["SET", "k", value]], on: client), equals: "+OK\r\n")
@@ -52,7 +52,7 @@ struct OutputTests {
 
     @Test("a reply that leaves in pieces arrives whole, with what follows")
     func pieces() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = rig.run([["SET", "k", value]], on: client)
         rig.socketByteCount = 7001

@@ -11,7 +11,7 @@ import Topology
     }
 
     @Test("the shell is told of links only when they change") func links() {
-        var (peers, effects) = (PeerTable(node: NodeID(1)), [HomeEffect]())
+        var (peers, effects) = (PeerTable(node: NodeID(1)), [ControlPlaneEffect]())
         let link = PeerLink(node: NodeID(2), address: Address(host: "b", port: 1), name: "")
         for _ in 0..<2 { peers.update([link], starts: StartHistory(), into: &effects) }
         expect(effects.count, equals: 1)

@@ -17,15 +17,15 @@ import Topology
         func isBehind(replica: UInt64 = 2, applied: UInt64, of last: UInt64, now: Instant) -> Bool {
             _ = groups.record(.sample(last: last), leader: NodeID(1), now: now)
             _ = groups.record(own: .sample(replica: replica, applied: applied), loop: 0)
-            progress.update(.directory, from: groups, now: now)
-            return !progress.behind(groups, on: NodeID(2), in: DirectoryState(), now: now).isEmpty
+            progress.update(.metadata, from: groups, now: now)
+            return !progress.behind(groups, on: NodeID(2), in: ClusterMetadata(), now: now).isEmpty
         }
         expect(isBehind(applied: 5, of: 10, now: at(100)))
         expect(!isBehind(applied: 10, of: 20, now: at(200)))
-        expect(progress.directoryCurrentAt, equals: at(100))
+        expect(progress.metadataCurrentAt, equals: at(100))
         expect(isBehind(applied: 19, of: 30, now: at(600)))
         // A rebuilt replica starts over.
         expect(isBehind(replica: 3, applied: 20, of: 30, now: at(610)))
-        expect(!progress.hasCaughtUpDirectory)
+        expect(!progress.hasCaughtUpMetadata)
     }
 }

@@ -12,17 +12,17 @@ import Topology
     }
 
     private let lost = QuarantinedReplica(
-        group: .directory, replica: ReplicaID(1), reason: "corrupt")
+        group: .metadata, replica: ReplicaID(1), reason: "corrupt")
 
     @Test("a change is reported at once, and then once a period") func schedule() {
         var tracker = QuarantineTracker(
             node: NodeID(1), loopCount: 2, periodMilliseconds: 100, now: at(0))
-        expect(tracker.takeDueReport(in: DirectoryState(), now: at(0)), equals: [])
+        expect(tracker.takeDueReport(in: ClusterMetadata(), now: at(0)), equals: [])
         tracker.update([lost], loop: 1, now: at(10))
-        expect(tracker.takeDueReport(in: DirectoryState(), now: at(10)), equals: [lost])
+        expect(tracker.takeDueReport(in: ClusterMetadata(), now: at(10)), equals: [lost])
         tracker.update([lost], loop: 1, now: at(20))
-        expect(tracker.takeDueReport(in: DirectoryState(), now: at(109)), equals: [])
-        expect(tracker.takeDueReport(in: DirectoryState(), now: at(110)), equals: [lost])
+        expect(tracker.takeDueReport(in: ClusterMetadata(), now: at(109)), equals: [])
+        expect(tracker.takeDueReport(in: ClusterMetadata(), now: at(110)), equals: [lost])
     }
 
     @Test("a report expires after three periods, but its replicas stay unusable") func expiry() {

@@ -86,7 +86,7 @@ import Testing
         return bytes
     }
 
-    private func damaged(_ bytes: [UInt8], _ generator: inout SeededGenerator) -> [UInt8] {
+    private func corrupt(_ bytes: [UInt8], _ generator: inout SeededGenerator) -> [UInt8] {
         var bytes = bytes
         for _ in 0...generator.below(3) {
             let place = generator.below(bytes.count)
@@ -168,7 +168,7 @@ import Testing
                 let isAccepted = try receive(frame, awaiting: query, own: own, &services)
                 expect(isAccepted, "\(query)")
                 for _ in 0..<5 * frame.count {
-                    if try receive(damaged(frame, &generator), awaiting: query, own: own, &services)
+                    if try receive(corrupt(frame, &generator), awaiting: query, own: own, &services)
                     {
                         acceptedCount += 1
                     } else {

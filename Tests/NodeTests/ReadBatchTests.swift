@@ -86,7 +86,7 @@ import Testing
             rig.crash(3)
             rig.unlink(3)
             try rig.start(3)
-            rig.link(setsLevels: false)
+            rig.link(setsFeatureVersions: false)
             rig.settle()
         }
         let before = rig.counters(1).followerReads + rig.counters(2).followerReads
@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test func olderFollowersGetNoBatch() {
-        rig.link(applyLevel: ApplyLevel.followerBatches - 1)
+        rig.link(featureVersion: FeatureVersion.followerBatches - 1)
         read([get]) { $0 }
         expect(rig.counters(1).readIndexRequests + rig.counters(2).readIndexRequests, equals: 0)
         expect(rig.counters(3).delegatedReads, equals: 0)

@@ -17,7 +17,7 @@ import Testing
             if number % 50 == 0 { rig.advance(milliseconds: 20) }
         }
         rig.advance(milliseconds: 200)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         var floors: [(snapshot: LogIndex, backlog: LogIndex)] = []
         for core in again.cores {
             for shard in core.core.replicas.shards.indices {

@@ -14,7 +14,7 @@ import Testing
 
     private func wait(deadline: Instant? = nil) -> ReplicaWait {
         ReplicaWait(
-            wish: ReplicaWish(connection: connection, count: 1, milliseconds: 0), written: [],
+            options: WaitOptions(connection: connection, count: 1, milliseconds: 0), written: [],
             deadline: deadline)
     }
 

@@ -14,22 +14,22 @@ import Topology
 private struct ReplicasRig: ~Copyable {
     var services = ComponentRig.services()
     var replicas: Replicas
-    private let folder = MemoryFolder()
+    private let directory = MemoryDirectory()
     private var now = ComponentRig.now
     private var waiting: [DiskRequest] = []
     /// Whether the disk does what it is asked for.
     var isDiskAtWork = true
 
     init() throws {
-        let recovery = try Journal.recover(
-            from: folder, settings: services.settings.journal, bootID: 1, seed: 3, now: now)
+        let recovery = try WriteAheadLog.recover(
+            from: directory, settings: services.settings.wal, bootID: 1, seed: 3, now: now)
         replicas = try Replicas(
-            recovery, disk: folder, crashes: [], bootID: 1, now: now, using: &services)
-        var state = DirectoryState()
-        for command in LoopRig.founding(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
+            recovery, disk: directory, crashes: [], bootID: 1, now: now, using: &services)
+        var state = ClusterMetadata()
+        for command in LoopRig.bootstrap(.whole(0)) + [LoopRig.shards] { _ = state.apply(command) }
         advance(milliseconds: 100)
         _ = services.cluster.follow(state)
-        replicas.followDirectory(now: now, using: &services)
+        replicas.followMetadata(now: now, using: &services)
         advance(milliseconds: 1000)
     }
 
@@ -54,7 +54,7 @@ private struct ReplicasRig: ~Copyable {
         }
         while isDiskAtWork, !waiting.isEmpty {
             let request = waiting.removeFirst()
-            folder.carryOut(request)
+            directory.carryOut(request)
             replicas.diskCompleted(.done, now: now, using: &services)
             if case .createSegment = request {
                 replicas.segmentMade(.done, now: now, using: &services)

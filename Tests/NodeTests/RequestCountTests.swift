@@ -40,7 +40,7 @@ import Testing
     @Test("a split command counts once on the loop that was asked", arguments: [1, 2])
     func parts(loops: Int) throws {
         let watch = watch
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() }) {
+        let rig = try LoopRig(directories: (0..<loops).map { _ in MemoryDirectory() }) {
             $0.plainDatabaseZero = .sharded
             $0.stopwatch = { watch.read() }
         }

@@ -21,7 +21,7 @@ import Testing
         _ = try RequestParser().parse(bytes.span, into: &frame)
         var hints = RequestHints()
         let executor = CommandExecutor(
-            LoopSettings(nodeID: NodeID(1), journal: JournalSettings()), seed: 0)
+            LoopSettings(nodeID: NodeID(1), wal: WALSettings()), seed: 0)
         executor.classify(Request(bytes: bytes.span, frame: frame), byteLimit: 100, &hints)
         expect(hints.path, equals: path)
     }

@@ -176,8 +176,8 @@ private func part(_ name: String) -> PartitionRequest {
         rig.scatter(
             ScatterPlan([part("DBSIZE")], .sum),
             retry: .afterShardSplit(Array(resp(["DBSIZE"]).utf8), shardCount: 1))
-        var state = DirectoryState()
-        for command in LoopRig.founding(.sharded) + [LoopRig.shards] { _ = state.apply(command) }
+        var state = ClusterMetadata()
+        for command in LoopRig.bootstrap(.sharded) + [LoopRig.shards] { _ = state.apply(command) }
         _ = rig.services.cluster.follow(state)
         try rig.answer(":100")
         try rig.answer(":1", ":2")

@@ -157,11 +157,12 @@ import Topology
         expect(rig.take(client), equals: one)
     }
 
-    @Test("below level 11 nothing is delivered, and a flush leaves no trace") func formerLevel()
+    @Test("below level 11 nothing is delivered, and a flush leaves no trace")
+    func formerFeatureVersion()
         throws
     {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.longCommands - 1)
+        rig.link(featureVersion: FeatureVersion.longCommands - 1)
         rig.advance(milliseconds: 300)
         let client = rig.connect(1, .plain)
         expect(

@@ -9,9 +9,9 @@ import Testing
 @Suite("What scripts learn of the time and the keyspace") struct ScriptClockTests {
     private static let time = "local t = redis.call('TIME') return t[1] * 1e6 + t[2]"
 
-    private func makeRig(level: UInt16 = ApplyLevel.newest) throws -> ClusterRig {
+    private func makeRig(featureVersion: UInt16 = FeatureVersion.newest) throws -> ClusterRig {
         let rig = try ClusterRig { $1.inlineWork = [8 << 20, 0, 900][$0] }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         return rig
     }
 
@@ -63,10 +63,10 @@ import Testing
     @Test("a snapshot has the clock") func snapshot() throws {
         let machine = StateMachine(kind: .shard)
         machine.makeReady(hashSecret: 1, slots: ServedSlots())
-        machine.level = ApplyLevel.scriptClock
+        machine.featureVersion = FeatureVersion.scriptClock
         _ = machine.scriptClock.nextLogged(stamp: 5)
         var file = SnapshotFileWriter()
-        var bytes = file.header(index: LogIndex(5), level: machine.level)
+        var bytes = file.header(index: LogIndex(5), featureVersion: machine.featureVersion)
         bytes += file.block(machine.beginSnapshot())
         while !machine.continueSnapshot(byteBudget: 1000) {}
         for block in machine.takeSnapshotBlocks() { bytes += file.block(block) }
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test("below feature version 15 the scripts of a millisecond share it") func former() throws {
-        let rig = try makeRig(level: ApplyLevel.scriptClock - 1)
+        let rig = try makeRig(featureVersion: FeatureVersion.scriptClock - 1)
         let times = integers(rig, Array(repeating: ["EVAL", Self.time, "0"], count: 3), node: 0)
         expect(
             times.count == 3 && Set(times).count == 1 && times.first?.isMultiple(of: 1000) == true)
@@ -94,8 +94,8 @@ import Testing
     }
 
     @Test("INFO counts the keys that have a TTL", arguments: [(UInt16(14), Int64(5)), (15, 1)])
-    func expiringKeys(level: UInt16, count: Int64) throws {
-        let rig = try makeRig(level: level)
+    func expiringKeys(featureVersion: UInt16, count: Int64) throws {
+        let rig = try makeRig(featureVersion: featureVersion)
         let fields = (0..<200).flatMap { ["f\($0)", "v"] }
         var commands = ["a", "b", "c", "d"].map { ["SET", $0, "1", "EX", "3600"] }
         commands += [

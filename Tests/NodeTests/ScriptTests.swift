@@ -20,13 +20,13 @@ import Topology
     private static let one = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
     private func rig(
-        level: UInt16 = ApplyLevel.newest,
+        featureVersion: UInt16 = FeatureVersion.newest,
         _ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
     ) throws
         -> ClusterRig
     {
         let rig = try ClusterRig(adjust: adjust)
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         rig.advance(milliseconds: 300)
         return rig
     }
@@ -54,9 +54,9 @@ import Topology
         "below level 11 all replicas end a script where the leader's limit says, and keep what it has written"
     )
     func limit() throws {
-        let rig = try rig(level: ApplyLevel.longCommands - 1)
+        let rig = try rig(featureVersion: FeatureVersion.longCommands - 1)
         // Node 2 runs it before it hears of the limit.
-        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        rig.delivers = { _, to, message in to != 2 || message.group != .metadata }
         set("script-work-limit", to: "20000", on: rig)
         let reply = ask(rig, "EVAL", "while true do redis.call('INCR', 'n') end", "0")
         expect(reply.hasPrefix("-ERR the script was ended when it had done 20000 units"))
@@ -173,12 +173,12 @@ import Topology
 
     @Test("MEMORY USAGE is refused below level 11") func memoryUsage() throws {
         let reply = ask(
-            try rig(level: ApplyLevel.longCommands - 1), "EVAL",
+            try rig(featureVersion: FeatureVersion.longCommands - 1), "EVAL",
             "return redis.call('MEMORY', 'USAGE', 'a')", "0")
         expect(reply.contains("not allowed from script"))
     }
 
-    @Test("who waits for a key is served when the script has ended") func waiters() throws {
+    @Test("who waits for a key is served when the script has ended") func blockedClients() throws {
         let rig = try rig()
         let waiting = rig.connect(1, .plain)
         expect(rig.run([["BZPOPMIN", "z", "0"]], on: waiting), equals: "")
@@ -211,7 +211,7 @@ import Topology
     @Test("all replicas go by whether the leader's memory was full") func memory() throws {
         let rig = try rig()
         _ = ask(rig, "SET", "a", "1")
-        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        rig.delivers = { _, to, message in to != 2 || message.group != .metadata }
         set("maxmemory", to: "1", on: rig)
         rig.advance(milliseconds: 100)
         expect(ask(rig, "EVAL", "redis.call('SET', 'b', 1)", "0").hasPrefix("-OOM"))
@@ -288,9 +288,11 @@ import Topology
         expectEqualStates(rig)
     }
 
-    @Test("below their level scripts are refused, and there are no functions") func level() throws {
+    @Test("below their level scripts are refused, and there are no functions") func featureVersion()
+        throws
+    {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.scripts - 1)
+        rig.link(featureVersion: FeatureVersion.scripts - 1)
         expect(ask(rig, "EVAL", "return 1", "0").hasPrefix("-ERR level 4 is needed for 'eval'"))
         expect(
             ask(rig, "FUNCTION", "FLUSH") + ask(rig, "FUNCTION", "LIST"), equals: "+OK\r\n*0\r\n")

@@ -156,7 +156,7 @@ import Testing
         arguments: ["SUBSCRIBE news", "PSUBSCRIBE new?"])
     func lateSubscription(command: String) throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
+        rig.link(featureVersion: FeatureVersion.loggedMessages - 1)
         let (early, late, quiet) = (
             rig.connect(1, .plain), rig.connect(1, .plain), rig.connect(1, .plain)
         )
@@ -198,14 +198,14 @@ import Testing
     )
     func unloggedPublish() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
+        rig.link(featureVersion: FeatureVersion.loggedMessages - 1)
         let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(0, .plain))
         _ = rig.run(words("SUBSCRIBE news"), on: subscriber)
         rig.deliversBulk = { _, _ in false }
         expect(rig.run(words("PUBLISH news lost"), on: publisher).isEmpty)
         rig.unlink(0)
         rig.deliversBulk = { _, _ in true }
-        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
+        rig.link(featureVersion: FeatureVersion.loggedMessages - 1)
         expect(rig.take(publisher), equals: ":0\r\n")
         expect(rig.isClosed(subscriber))
     }
@@ -213,7 +213,7 @@ import Testing
     @Test("during an upgrade, a PUBLISH doesn't overtake the message of a recovered transaction")
     func recoveredTransaction() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.loggedMessages - 1)
+        rig.link(featureVersion: FeatureVersion.loggedMessages - 1)
         // Node 2 has the channel, and node 0 keeps database 9.
         rig.lead(2)
         let (publisher, subscriber) = (rig.connect(1, .plain), rig.connect(2, .plain))
@@ -280,14 +280,16 @@ import Testing
 
     @Test("a waiter's tag is part of a snapshot") func snapshot() throws {
         let tag = RequestTag(attempt: 9, number: 3, isRESP3: true)
-        var queue = WaiterQueue()
+        var queue = BlockedClientQueue()
         let number = queue.add(
             .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag), keys: [7])
         var bytes: [UInt8] = []
         queue.encode(into: &bytes)
         var reader = ByteReader(bytes)
-        let waiter = try WaiterQueue(reading: &reader, of: bytes)[number]
-        expect(waiter, equals: .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag))
+        let blockedClient = try BlockedClientQueue(reading: &reader, of: bytes)[number]
+        expect(
+            blockedClient,
+            equals: .init(database: .whole(15), slot: SlotID(1), request: [1], tag: tag))
     }
 
     @Test("timeouts are suspended from a stall until shortly after it") func stall() {

@@ -28,7 +28,7 @@ import Testing
     @Test("a duplicate split entry is found after the first") func duplicates() {
         var shard = ShardRig.leader()
         var effects: [RaftEffect] = []
-        let payload = EntryPayload.of(ShardRig.split, level: shard.level)
+        let payload = EntryPayload.of(ShardRig.split, featureVersion: shard.featureVersion)
         for _ in 0..<2 { _ = shard.raft.propose(payload, now: ShardRig.now, into: &effects) }
         for expected in [LogIndex(2), LogIndex(3), nil] {
             shard.findSplit(after: shard.appliedIndex)

@@ -27,7 +27,7 @@ enum ShardRig {
         let machine = StateMachine(kind: .shard)
         let slots = ServedSlots.Range(first: SlotID(0), last: SlotID(16_383), epoch: .init(1))
         machine.makeReady(hashSecret: 1, slots: ServedSlots(ranges: [slots]))
-        machine.level = ApplyLevel.newest
+        machine.featureVersion = FeatureVersion.newest
         return Shard(
             group: GroupID(1), replica: members[0].replica, raft: raft, machine: machine,
             appliedConfiguration: configuration)

@@ -6,7 +6,7 @@ import Testing
 @Suite("Plain database 0 when it is sharded") struct ShardedDatabaseTests {
     /// Two loops, each with shards of its own.
     private static func rig() throws -> LoopRig {
-        let rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()]) {
+        let rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()]) {
             $0.plainDatabaseZero = .sharded
         }
         rig.found()

@@ -16,7 +16,7 @@ import Testing
         var ids: [(whole: String, sharded: String)] = []
 
         init(seed: UInt64) throws {
-            rig = try LoopRig(folders: [MemoryFolder(), MemoryFolder()]) {
+            rig = try LoopRig(directories: [MemoryDirectory(), MemoryDirectory()]) {
                 $0.plainDatabaseZero = .sharded
             }
             rig.found()

@@ -6,16 +6,16 @@ import Testing
 @testable import NodeProtocol
 
 @Suite("A single node's loops") struct SingleNodeTests {
-    private func founded(loops: Int = 1, durability: Durability = .sync) throws -> LoopRig {
+    private func bootstrapped(loops: Int = 1, durability: Durability = .sync) throws -> LoopRig {
         let rig = try LoopRig(
-            folders: (0..<loops).map { _ in MemoryFolder() }, durability: durability)
+            directories: (0..<loops).map { _ in MemoryDirectory() }, durability: durability)
         rig.found()
         return rig
     }
 
     @Test("serves a write and a read", arguments: [1, 2], [Durability.sync, .periodic])
     func writeAndRead(loops: Int, durability: Durability) throws {
-        let rig = try founded(loops: loops, durability: durability)
+        let rig = try bootstrapped(loops: loops, durability: durability)
         let client = rig.connect()
         expect(rig.run([["SET", "a", "1"]], on: client), equals: "+OK\r\n")
         expect(rig.run([["GET", "a"], ["GET", "b"]], on: client), equals: "$1\r\n1\r\n$-1\r\n")
@@ -23,7 +23,7 @@ import Testing
 
     @Test("refuse clients while another cluster may have this node's keys", arguments: [1, 2])
     func standing(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let listeners = [ListenerKind.cluster, .plain]
         func replies(to request: [String]) -> [String] {
             listeners.map { listener in
@@ -44,7 +44,7 @@ import Testing
 
     @Test("a read in a pipeline sees the writes before it, and none after it", arguments: [1, 2])
     func ownPlace(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         let replies = rig.run(
             [
@@ -56,7 +56,7 @@ import Testing
 
     @Test("keeps no entries in memory, as there is nobody to send them to", arguments: [1, 2])
     func unshared(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         rig.isDiskSlow = true
         _ = rig.run((0..<20).map { ["SET", "k\($0)", "v"] }, on: client)
@@ -72,7 +72,7 @@ import Testing
 
     @Test("each random read draws again, behind a write of its own too", arguments: [false, true])
     func draws(behindWrite: Bool) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = rig.run([["HSET", "h", "a", "1", "b", "2"]], on: client)
         var requests = (0..<40).map { _ in ["HRANDFIELD", "h"] }
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test("nothing is acknowledged before the disk has it") func waitsForDisk() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         rig.isDiskSlow = true
         let client = rig.connect()
         expect(rig.run([["SET", "a", "1"], ["PING"]], on: client), equals: "")
@@ -92,12 +92,12 @@ import Testing
     }
 
     @Test("what was acknowledged is there after a restart") func restart() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for number in 0..<200 {
             expect(rig.run([["SET", "key:\(number)", "\(number)"]], on: client), equals: "+OK\r\n")
         }
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 1000)
         let reader = again.connect()
         for number in 0..<200 {
@@ -119,7 +119,9 @@ import Testing
         rig.advance(milliseconds: 200)
         expect(rig.counters().snapshotsTaken, above: 2)
         let hashes = [1, 2].map { rig.stateHash(of: $0) }
-        let again = try LoopRig(folders: rig.folders) { $0.limits.snapshotLogByteCount = 4096 }
+        let again = try LoopRig(directories: rig.directories) {
+            $0.limits.snapshotLogByteCount = 4096
+        }
         again.advance(milliseconds: 1000)
         expect([1, 2].map { again.stateHash(of: $0) }, equals: hashes)
     }
@@ -149,7 +151,7 @@ import Testing
     }
 
     @Test("a malformed request closes that connection only") func malformed() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let bad = rig.connect()
         let good = rig.connect()
         expect(
@@ -161,7 +163,7 @@ import Testing
 
     @Test("FLUSHALL and DBSIZE reach every shard", arguments: [1, 2]) func flush(loops: Int) throws
     {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         for number in 0..<20 { _ = rig.run([["SET", "k\(number)", "v"]], on: client) }
         expect(rig.run([["DBSIZE"]], on: client), equals: ":20\r\n")
@@ -171,7 +173,7 @@ import Testing
     }
 
     @Test("SCAN answers every key", arguments: [1, 2]) func scan(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         for number in 0..<100 { _ = rig.run([["SET", "key\(number)", "v"]], on: client) }
         var cursor = "0"
@@ -185,7 +187,7 @@ import Testing
     }
 
     @Test("SCAN goes on over shards until it has looked at enough keys") func scanAll() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for number in 0..<100 { _ = rig.run([["SET", "key\(number)", "v"]], on: client) }
         let reply = rig.run([["SCAN", "0", "COUNT", "1000"]], on: client)
@@ -193,7 +195,7 @@ import Testing
     }
 
     @Test("writes drain an expiry backlog between two ticks") func expiryKeepsUp() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for batch in 0..<6 {
             _ = rig.run(
@@ -209,7 +211,7 @@ import Testing
 
     @Test("an idle shard takes more expiry steps while it has a backlog") func idleBacklog() throws
     {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         for batch in 0..<9 {
             _ = rig.run(
@@ -221,7 +223,7 @@ import Testing
     }
 
     @Test("an expired key is gone, and so is its memory") func expiry() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client), equals: "+OK\r\n")
         expect(rig.run([["GET", "a"]], on: client), equals: "$1\r\n1\r\n")

@@ -25,9 +25,9 @@ final class FakeStopwatch: Sendable {
 @Suite("SLOWLOG, LATENCY and counts of commands") struct SlowLogTests {
     private let watch = FakeStopwatch()
 
-    private func founded(loops: Int = 1) throws -> LoopRig {
+    private func bootstrapped(loops: Int = 1) throws -> LoopRig {
         let watch = watch
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() }) {
+        let rig = try LoopRig(directories: (0..<loops).map { _ in MemoryDirectory() }) {
             $0.stopwatch = { watch.read() }
         }
         rig.found()
@@ -37,7 +37,7 @@ final class FakeStopwatch: Sendable {
     private func set(_ rig: LoopRig, _ name: String, _ value: String, number: UInt64) {
         let values = [ParameterValue(name, value)]
         rig.post(
-            .proposeDirectory(
+            .proposeMetadata(
                 .setParameters(
                     ParameterChange(
                         node: LoopRig.node, mark: ParameterChangeMark(process: 1, number: number),
@@ -59,7 +59,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("slow commands are kept with their times, reads and writes alike", arguments: [1, 2])
     func slow(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         _ = rig.run([["SET", "{a}", "1"], ["GET", "{b}"]], on: client)
         expect(rig.run([["SLOWLOG", "LEN"]], on: client), equals: ":0\r\n")
@@ -83,7 +83,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("what comes from another loop's plain client is timed from when it came")
     func forwarded() throws {
-        let rig = try founded(loops: 2)
+        let rig = try bootstrapped(loops: 2)
         let client = rig.connect(.plain)
         for database in 0..<16 {
             expect(
@@ -98,7 +98,7 @@ final class FakeStopwatch: Sendable {
     }
 
     @Test("long requests are cut, and passwords left out") func arguments() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         watch.takes(microseconds: 20_000)
         let long = String(repeating: "x", count: 200)
@@ -119,7 +119,7 @@ final class FakeStopwatch: Sendable {
     }
 
     @Test("the parameters bound what is kept", arguments: [1, 2]) func limits(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         set(rig, "slowlog-max-len", "3", number: 1)
         set(rig, "slowlog-log-slower-than", "0", number: 2)
@@ -135,7 +135,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("HISTOGRAM sums up the calls of all loops", arguments: [1, 2])
     func histogram(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         for name in ["{a}", "{b}"] {
             for _ in 0..<3 { _ = rig.run([["SET", name, "1"], ["GET", name]], on: client) }
@@ -155,7 +155,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("without latency-tracking a histogram's sum stands as its count does, and usec goes on")
     func untracked() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         func histogram() -> [Substring] {
             let prefix = "martlet_command_duration_seconds_"
@@ -182,7 +182,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("fast commands of a pipeline share their time, unless the slow log wants each")
     func sharedTime() throws {
-        let rig = try founded(loops: 1)
+        let rig = try bootstrapped(loops: 1)
         let client = rig.connect()
         _ = rig.run([["SLOWLOG", "RESET"]], on: client)
         watch.takes(microseconds: 40_000)
@@ -202,7 +202,7 @@ final class FakeStopwatch: Sendable {
         "a slow command of a pipeline shares no time with the fast ones before it",
         arguments: [["HGETALL", "{a}"], ["COMMAND", "LIST"]])
     func inPipeline(command: [String]) throws {
-        let rig = try founded(loops: 1)
+        let rig = try bootstrapped(loops: 1)
         let client = rig.connect()
         watch.takes(microseconds: 12_000)
         _ = rig.run([["GET", "{a}1"], ["GET", "{a}2"], command, ["GET", "{a}3"]], on: client)
@@ -212,7 +212,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("a slow command of a transaction shares no time with the fast ones before it")
     func inTransaction() throws {
-        let rig = try founded(loops: 1)
+        let rig = try bootstrapped(loops: 1)
         let client = rig.connect()
         _ = rig.run(
             [["MULTI"], ["SET", "{a}1", "x"], ["SET", "{a}2", "x"], ["HGETALL", "{a}"]], on: client)
@@ -224,7 +224,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("LATENCY keeps what took long, by seconds", arguments: [1, 2])
     func events(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         expect(rig.run([["LATENCY", "DOCTOR"]], on: client).contains("is off"))
         set(rig, "latency-monitor-threshold", "50", number: 1)
@@ -253,7 +253,7 @@ final class FakeStopwatch: Sendable {
     }
 
     @Test("a commit and a disk that take long are events") func slowDisk() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         set(rig, "latency-monitor-threshold", "50", number: 1)
         rig.isDiskSlow = true
@@ -268,7 +268,7 @@ final class FakeStopwatch: Sendable {
 
     @Test("the page for Prometheus sums up all loops", arguments: [1, 2])
     func metrics(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         _ = rig.run(
             [

@@ -31,8 +31,8 @@ import Testing
         return rig
     }
 
-    private static func partialFiles(of rig: LoopRig) -> [JournalFile] {
-        rig.folders[0].contents.keys.filter { file in
+    private static func partialFiles(of rig: LoopRig) -> [WALFile] {
+        rig.directories[0].contents.keys.filter { file in
             if case .partialSnapshot = file { true } else { false }
         }
     }
@@ -55,54 +55,58 @@ import Testing
         rig.advance(milliseconds: 50)
         expect(rig.counters().snapshotsTaken, atLeast: 1)
         let before = rig.stateHash(of: 1)
-        let again = try LoopRig(folders: rig.folders)
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 3000)
         return (before, again.stateHash(of: 1))
     }
 
     /// A node that has a whole snapshot of group 1, which was changed since.
-    private static func stopped(changing change: (inout [UInt8]) -> Void) throws -> [MemoryFolder] {
+    private static func stopped(changing change: (inout [UInt8]) -> Void) throws
+        -> [MemoryDirectory]
+    {
         let rig = try halfWay()
         rig.holdsSnapshots = false
         rig.advance(milliseconds: 50)
-        let file = rig.folders[0].contents.keys.last {
+        let file = rig.directories[0].contents.keys.last {
             if case .snapshot(GroupID(1), _) = $0 { true } else { false }
         }
         let snapshot = try require(file)
-        var bytes = try require(rig.folders[0].contents[snapshot])
+        var bytes = try require(rig.directories[0].contents[snapshot])
         change(&bytes)
-        rig.folders[0].contents[snapshot] = bytes
-        return rig.folders
+        rig.directories[0].contents[snapshot] = bytes
+        return rig.directories
     }
 
     @Test(
         "that are damaged are quarantined, through restarts, and the node serves the rest",
         arguments: [0, 5, 9, 13, 700])
-    func damaged(offset: Int) throws {
-        let folders = try Self.stopped { $0[offset] ^= 0x40 }
+    func corrupt(offset: Int) throws {
+        let directories = try Self.stopped { $0[offset] ^= 0x40 }
         for _ in 0..<2 {
-            let rig = try LoopRig(folders: folders)
+            let rig = try LoopRig(directories: directories)
             rig.advance(milliseconds: 3000)
             let groups = rig.inspect().map(\.group)
-            expect(groups.contains(.directory) && groups.contains(GroupID(2)))
+            expect(groups.contains(.metadata) && groups.contains(GroupID(2)))
             expect(!groups.contains(GroupID(1)))
         }
     }
 
     @Test("of a later version are refused, and nothing is given up") func newer() throws {
-        let folders = try Self.stopped { bytes in
+        let directories = try Self.stopped { bytes in
             bytes[0] += 1
             var checksum: [UInt8] = []
             checksum.append(littleEndian: crc32c(bytes.span.extracting(0..<11)))
             bytes.replaceSubrange(11..<15, with: checksum)
         }
-        let before = folders[0].contents
-        let failure = #expect(throws: LoopStartFailure.self) { try LoopRig(folders: folders) }
+        let before = directories[0].contents
+        let failure = #expect(throws: LoopStartFailure.self) {
+            try LoopRig(directories: directories)
+        }
         guard case .newerSnapshot(GroupID(1), _)? = failure else {
             Issue.record("\(failure.map { "\($0)" } ?? "no failure")")
             return
         }
-        expect(folders[0].contents.keys, equals: before.keys)
+        expect(directories[0].contents.keys, equals: before.keys)
     }
 
     @Test("hold the state at their index, whatever is applied while they are taken")
@@ -133,8 +137,8 @@ import Testing
     @Test("half of one is ignored after a restart, and removed") func halfWritten() throws {
         let rig = try Self.halfWay()
         let before = rig.stateHash(of: 1)
-        rig.folders[0].contents[.partialSnapshot(GroupID(1), LogIndex(30))] = [2, 1]
-        let again = try LoopRig(folders: rig.folders)
+        rig.directories[0].contents[.partialSnapshot(GroupID(1), LogIndex(30))] = [2, 1]
+        let again = try LoopRig(directories: rig.directories)
         again.advance(milliseconds: 3000)
         expect(again.stateHash(of: 1), equals: before)
         expect(Self.partialFiles(of: again).isEmpty)

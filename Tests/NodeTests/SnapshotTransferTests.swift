@@ -89,7 +89,7 @@ import Testing
     @Test(
         "whose file is damaged on the leader's disk are taken again",
         arguments: [0, 3, 20, 1500, -1], [false, true])
-    func damaged(offset: Int, hasBegun: Bool) throws {
+    func corrupt(offset: Int, hasBegun: Bool) throws {
         let rig = try lagging()
         rig.deliversBulk = { _, _ in false }
         rig.delivers = { _, _, _ in true }
@@ -108,7 +108,7 @@ import Testing
         expect(isThere)
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 6000)
-        expect(rig.counters(0).damagedSnapshots, equals: 1)
+        expect(rig.counters(0).corruptSnapshots, equals: 1)
         expect(rig.log(0).contains { $0.contains("taking a new snapshot") })
         expect(rig.stateHash(2), equals: rig.stateHash(0))
         // The leader starts from the snapshot that was taken again.

@@ -35,7 +35,7 @@ import Topology
         try require(rig.quarantines(2) == [.unknown])
 
         // The control plane's part of the repair.
-        rig.tell(2, loop: 1, .usersAreCurrent(DirectoryState()))
+        rig.tell(2, loop: 1, .usersAreCurrent(ClusterMetadata()))
         rig.tell(
             2, loop: 1,
             .currentReplica(parent, lost, Configuration(voters: []), from: ClusterRig.nodeID(0)))
@@ -57,7 +57,7 @@ import Topology
         let rig = try ClusterRig(segmentByteCount: 64 << 10)
         rig.link()
         // Checkpoints carry this flag after the corrupt segment is gone.
-        rig.withReplica(on: 2) { core, _ in core.replicas.journal.mayHaveLostGroups = true }
+        rig.withReplica(on: 2) { core, _ in core.replicas.wal.mayHaveLostGroups = true }
         let filler = ["SET", "{a}", String(repeating: "v", count: 20_000)]
         for _ in 0..<5 { _ = rig.run([filler], on: rig.connect(0)) }
         split(rig)
@@ -66,7 +66,7 @@ import Topology
         rig.crash(2)
         try rig.start(2)
         let isAtRisk = rig.withReplica(on: 2) { core, shard in
-            core.replicas.journal.mayHaveLostGroups
+            core.replicas.wal.mayHaveLostGroups
                 && core.replicas.shards[shard].lifecycle.splitIndex != nil
         }
         try require(isAtRisk == true && rig.inspect(2, group: 10001) == nil)

@@ -23,7 +23,7 @@ import Topology
         case .unapplied: shard.appliedIndex = .zero
         case .splitting: shard.lifecycle.splitAppended(at: LogIndex(2))
         case .halted: shard.halt(before: LogIndex(2))
-        case .oldVersion: shard.ownedMachine.level = ApplyLevel.first
+        case .oldVersion: shard.ownedMachine.featureVersion = FeatureVersion.first
         case .unplannedVoter: plan.replicas.removeFirst()
         }
         let mayPropose = SplitCoordinator.mayPropose(plan, to: shard, now: ShardRig.now)

@@ -7,8 +7,8 @@ import Topology
 
 @testable import NodeProtocol
 
-/// Shard 1 has the slots up to 8191, and splits at 4096. `{b}` stays, and `{c}` and the databases 4 to 7 go. There are no home
-/// cores, so the directory never confirms the child.
+/// Shard 1 has the slots up to 8191, and splits at 4096. `{b}` stays, and `{c}` and the databases 4 to 7 go. There are no control plane
+/// cores, so the metadata never confirms the child.
 @Suite("Splits of shards") struct SplitTests {
     private static let child: UInt32 = 10001
 
@@ -87,7 +87,7 @@ import Topology
         arguments: [1, 2])
     func tools(loops: Int) throws {
         let rig = try Self.rig(loops: loops, isSharded: true)
-        let (holder, waiter) = (rig.connect(0), rig.connect(2, .plain))
+        let (holder, blockedClient) = (rig.connect(0), rig.connect(2, .plain))
         let limit = ["RATE.LIMIT", "{c}rate", "1", "60000"]
         let token = try require(
             Int(
@@ -95,12 +95,13 @@ import Topology
                     .dropLast()))
         expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:1"))
         expect(
-            rig.run([["LOCK.ACQUIRE", "{c}", "b", "PX", "60000", "BLOCK", "0"]], on: waiter),
+            rig.run(
+                [["LOCK.ACQUIRE", "{c}", "b", "PX", "60000", "BLOCK", "0"]], on: blockedClient),
             equals: "")
         Self.split(rig)
-        expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:0") && rig.take(waiter) == "")
+        expect(rig.run([limit], on: holder).hasPrefix("*4\r\n:0") && rig.take(blockedClient) == "")
         _ = rig.run([["LOCK.RELEASE", "{c}", "a"]], on: holder)
-        try expect(require(Int(rig.take(waiter).dropFirst().dropLast())), above: token)
+        try expect(require(Int(rig.take(blockedClient).dropFirst().dropLast())), above: token)
     }
 
     @Test(

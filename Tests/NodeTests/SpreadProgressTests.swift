@@ -13,7 +13,7 @@ import Topology
 /// Node 0 leads the home shard. Node 1 leads group 2, which has the hash slot of `{a}`.
 @Suite("Progress with spread keys") struct SpreadProgressTests {
     private func makeRig(rules: String, usesFastPaths: Bool = true) throws -> ClusterRig {
-        let rig = try ClusterRig { ($1.takesShortWay, $1.partByteCount) = (usesFastPaths, 4000) }
+        let rig = try ClusterRig { ($1.takesFastPath, $1.partByteCount) = (usesFastPaths, 4000) }
         rig.link()
         rig.lead(1, group: 2)
         try setRules(rules, on: rig)

@@ -19,7 +19,7 @@ import Testing
                 expect(rig.run([["SET", "\(key)\(number)", "v"]], on: client), equals: "+OK\r\n")
             }
         }
-        let again = try LoopRig(folders: rig.folders) { settings in
+        let again = try LoopRig(directories: rig.directories) { settings in
             settings.applyBatchCommandCount = budget
         }
         again.startRecordingTurns()
@@ -39,8 +39,8 @@ import Testing
     {
         let rig = try LoopRig()
         rig.found()
-        let again = try LoopRig(folders: rig.folders)
-        let told = again.homePosts.compactMap { message -> [Address]? in
+        let again = try LoopRig(directories: rig.directories)
+        let told = again.controlPlanePosts.compactMap { message -> [Address]? in
             if case .formerPeers(let addresses) = message { addresses } else { nil }
         }
         expect(told.count == 1 && told.first?.count == 1)

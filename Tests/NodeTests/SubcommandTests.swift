@@ -4,8 +4,9 @@ import Primitives
 import Testing
 
 @Suite("Subcommands with keys, and keys that are counted") struct SubcommandTests {
-    private func founded(loops: Int) throws -> LoopRig {
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() }, durability: .sync)
+    private func bootstrapped(loops: Int) throws -> LoopRig {
+        let rig = try LoopRig(
+            directories: (0..<loops).map { _ in MemoryDirectory() }, durability: .sync)
         rig.found()
         return rig
     }
@@ -14,7 +15,7 @@ import Testing
         "a subcommand in a pipeline sees the writes before it, and none after it",
         arguments: [1, 2])
     func ownPlace(loops: Int) throws {
-        let rig = try founded(loops: loops)
+        let rig = try bootstrapped(loops: loops)
         let client = rig.connect()
         let replies = rig.run(
             [
@@ -28,7 +29,7 @@ import Testing
     }
 
     @Test("a subcommand finds that a key has ended") func expiry() throws {
-        let rig = try founded(loops: 1)
+        let rig = try bootstrapped(loops: 1)
         let client = rig.connect()
         expect(rig.run([["SET", "a", "1", "PX", "50"]], on: client), equals: "+OK\r\n")
         rig.advance(milliseconds: 60)
@@ -38,7 +39,7 @@ import Testing
     @Test("a subcommand without a lease waits for a round, and other nodes redirect it")
     func round() throws {
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let leader = try require(rig.leader(of: 1))
         let client = rig.connect(leader)
         expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
@@ -49,7 +50,7 @@ import Testing
     }
 
     @Test("what is wrong with a subcommand is said as Redis says it") func errors() throws {
-        let rig = try founded(loops: 1)
+        let rig = try bootstrapped(loops: 1)
         let replies = rig.run(
             [["OBJECT"], ["OBJECT", "ENCODING"], ["OBJECT", "COLOUR", "k"]], on: rig.connect())
         expect(
@@ -61,7 +62,7 @@ import Testing
 
     @Test("counted keys are routed by their slots, and a wrong count is the command's to refuse")
     func counted() throws {
-        let rig = try founded(loops: 2)
+        let rig = try bootstrapped(loops: 2)
         let client = rig.connect()
         let replies = rig.run(
             [

@@ -6,10 +6,11 @@ import Testing
 @testable import NodeProtocol
 
 @Suite("Transactions") struct TransactionTests {
-    private func founded(
+    private func bootstrapped(
         loops: Int = 1, _ adjust: (inout LoopSettings) -> Void = { _ in }
     ) throws -> LoopRig {
-        let rig = try LoopRig(folders: (0..<loops).map { _ in MemoryFolder() }, adjust: adjust)
+        let rig = try LoopRig(
+            directories: (0..<loops).map { _ in MemoryDirectory() }, adjust: adjust)
         rig.found()
         return rig
     }
@@ -21,7 +22,7 @@ import Testing
 
     @Test("queued commands run together, as one command of one entry", arguments: listeners)
     func run(listener: ListenerKind) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect(listener)
         expect(rig.run([["MULTI"]], on: client), equals: "+OK\r\n")
         for words in [["SET", "k", "1"], ["INCR", "k"], ["HGET", "k", "f"], ["GET", "k"]] {
@@ -38,7 +39,7 @@ import Testing
 
     @Test("a transaction that only reads costs no entry", arguments: listeners)
     func reads(listener: ListenerKind) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect(listener)
         _ = rig.run([["SET", "k", "1"]], on: client)
         let before = entryCount(rig)
@@ -52,7 +53,7 @@ import Testing
 
     @Test("EXEC does nothing when a watched key has changed", arguments: listeners)
     func watch(listener: ListenerKind) throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let (client, other) = (rig.connect(listener), rig.connect(listener))
         func exec(after change: [String], _ watched: String...) -> String {
             _ = rig.run([["DEL", "{t}a", "{t}b"], ["SET", "{t}a", "1"]], on: client)
@@ -83,7 +84,7 @@ import Testing
 
     @Test("a watched key that expires has changed, and one that had expired has not")
     func expiry() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = rig.run([["SET", "k", "1", "PX", "200"], ["WATCH", "k"]], on: client)
         rig.advance(milliseconds: 300)
@@ -97,7 +98,7 @@ import Testing
 
     @Test("of two transactions that share an entry and a watched key, one is done")
     func sameEntry() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let clients = [rig.connect(), rig.connect(.cluster)]
         for client in clients { expect(rig.run([["WATCH", "n"]], on: client), equals: "+OK\r\n") }
         let before = entryCount(rig)
@@ -114,7 +115,7 @@ import Testing
 
     @Test("what can't be queued is refused with its reason, and then EXEC runs nothing")
     func refusals() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         func refusal(_ words: [String], _ listener: ListenerKind) -> String {
             let client = rig.connect(listener)
             _ = rig.run([["MULTI"], ["SET", "{b}", "1"]], on: client)
@@ -136,7 +137,7 @@ import Testing
     }
 
     @Test("commands without keys are queued on a whole database") func wholeDatabase() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect(.plain)
         _ = rig.run([["SELECT", "3"], ["SET", "a", "1"], ["MULTI"]], on: client)
         for words in [["DBSIZE"], ["KEYS", "*"], ["SELECT", "3"], ["FLUSHDB"], ["DBSIZE"]] {
@@ -148,7 +149,7 @@ import Testing
     }
 
     @Test("errors of MULTI, DISCARD and WATCH don't end a transaction") func misuse() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect(.plain)
         expect(rig.run([["DISCARD"]], on: client), equals: "-ERR DISCARD without MULTI\r\n")
         _ = rig.run([["MULTI"], ["SET", "k", "1"]], on: client)
@@ -175,7 +176,7 @@ import Testing
     }
 
     @Test("no client can send what nodes send each other for EXEC") func notForClients() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         for listener in listeners {
             let client = rig.connect(listener)
             for name in ["exec-write", "exec-growing", "exec-read", "watch-keys"] {
@@ -193,7 +194,7 @@ import Testing
 
     @Test("a queue takes no more than the largest write, and nothing once it has failed")
     func limit() throws {
-        let rig = try founded { $0.limits.writeByteCount = 10_000 }
+        let rig = try bootstrapped { $0.limits.writeByteCount = 10_000 }
         let client = rig.connect()
         let text = String(repeating: "x", count: 4000)
         _ = rig.run([["MULTI"]], on: client)
@@ -206,7 +207,7 @@ import Testing
 
     @Test("CLIENT LIST shows what is queued and watched, and CLIENT PAUSE WRITE holds its EXEC")
     func clients() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let (client, reader, other) = (rig.connect(), rig.connect(), rig.connect())
         _ = rig.run([["WATCH", "k", "k"], ["MULTI"], ["SET", "k", "1"], ["PING"]], on: client)
         _ = rig.run([["MULTI"], ["GET", "k"]], on: reader)
@@ -219,7 +220,7 @@ import Testing
     }
 
     @Test("the queued commands are counted, and EXEC once") func counts() throws {
-        let rig = try founded()
+        let rig = try bootstrapped()
         let client = rig.connect()
         _ = rig.run(
             [["MULTI"], ["SET", "k", "1"], ["HGET", "k", "f"], ["GET", "k"], ["EXEC"]], on: client)
@@ -237,7 +238,7 @@ import Testing
 
     @Test("shards of the node's other loops run transactions too", arguments: listeners)
     func otherLoop(listener: ListenerKind) throws {
-        let rig = try founded(loops: 2)
+        let rig = try bootstrapped(loops: 2)
         for loop in 0..<2 {
             let client = rig.connect(loop: loop, listener)
             for key in ["a", "b", "c", "d"] {
@@ -282,7 +283,7 @@ import Testing
     @Test("on the cluster listener another node's key is refused when it is queued")
     func moved() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let client = rig.connect(1)
         expect(rig.run([["WATCH", "k"]], on: client).hasPrefix("-MOVED "))
         expect(rig.run([["MULTI"], ["GET", "k"]], on: client).hasPrefix("+OK\r\n-MOVED "))
@@ -292,7 +293,7 @@ import Testing
     @Test("a leader lost before EXEC is told to the client, and nothing has run")
     func lostLeader() throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: ApplyLevel.first)
+        rig.link(featureVersion: FeatureVersion.first)
         let client = rig.connect(0)
         _ = rig.run([["MULTI"], ["SET", "k", "1"]], on: client)
         for group: UInt32 in [1, 2] { rig.lead(1, group: group) }

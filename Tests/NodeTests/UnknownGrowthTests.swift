@@ -14,9 +14,9 @@ import Testing
         ["EVAL", script, "1", "{b}\(number)", "\(offset)"]
     }
 
-    private func cluster(level: UInt16 = ApplyLevel.newest) throws -> ClusterRig {
+    private func cluster(featureVersion: UInt16 = FeatureVersion.newest) throws -> ClusterRig {
         let rig = try ClusterRig { _, settings in settings.limits.memoryByteCount = 1_000_000 }
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         return rig
     }
 
@@ -28,9 +28,9 @@ import Testing
 
     @Test(
         "the budget stops scripts that exceed their forecast, whole and alike on all replicas",
-        arguments: [(ApplyLevel.budgets, 6), (ApplyLevel.budgets - 1, 20)])
-    func budget(level: UInt16, doneCount: Int) throws {
-        let rig = try cluster(level: level)
+        arguments: [(FeatureVersion.budgets, 6), (FeatureVersion.budgets - 1, 20)])
+    func budget(featureVersion: UInt16, doneCount: Int) throws {
+        let rig = try cluster(featureVersion: featureVersion)
         let client = rig.connect(0)
         let keys = (0..<20).map { "{b}\($0)" }
         expect(

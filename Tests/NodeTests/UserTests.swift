@@ -11,21 +11,24 @@ import Testing
 @Suite("Users") struct UserTests {
     fileprivate static let name = UserName(Array("app".utf8))
 
-    /// Changes users as the home core of node 0 would.
+    /// Changes users as the control plane of node 0 would.
     private final class Operator {
         let rig: ClusterRig
         private var record: UserRecord?
         private var number: UInt64 = 0
 
         init(
-            level: UInt16 = ApplyLevel.newest,
+            featureVersion: UInt16 = FeatureVersion.newest,
             _ adjust: @escaping (Int, inout LoopSettings) -> Void = { _, _ in }
         ) throws {
             rig = try ClusterRig(adjust: adjust)
-            rig.link(applyLevel: level)
+            rig.link(featureVersion: featureVersion)
             rig.propose(
-                .setLevels(
-                    (0..<3).map { NodeLevel(node: ClusterRig.nodeID($0), level: ApplyLevel.users) })
+                .setFeatureVersions(
+                    (0..<3).map {
+                        NodeFeatureVersion(
+                            node: ClusterRig.nodeID($0), featureVersion: FeatureVersion.users)
+                    })
             )
             rig.advance(milliseconds: 300)
         }
@@ -55,9 +58,10 @@ import Testing
 
     @Test(
         "capturing values needs the permission to read them from feature version 16",
-        arguments: [ApplyLevel.captureRights - 1, ApplyLevel.captureRights], [0, 1])
-    func capturedValues(level: UInt16, node: Int) throws {
-        let users = try Operator(level: level)
+        arguments: [FeatureVersion.capturePermissions - 1, FeatureVersion.capturePermissions],
+        [0, 1])
+    func capturedValues(featureVersion: UInt16, node: Int) throws {
+        let users = try Operator(featureVersion: featureVersion)
         try users.set("on >pw ~* +@stream +@transaction +eval")
         let client = users.login(node)
         func rule(_ key: String) -> [String] { ["STREAM.SET", key, "CAPTURE", "k", "VALUES", "9"] }
@@ -69,16 +73,17 @@ import Testing
             let replies = users.rig.run(requests, on: client)
             users.rig.advance(milliseconds: 100)
             let all = replies + users.rig.take(client)
-            let end = level < ApplyLevel.captureRights ? "+OK\r\n" : "on its prefix\r\n"
+            let end =
+                featureVersion < FeatureVersion.capturePermissions ? "+OK\r\n" : "on its prefix\r\n"
             expect(all.hasSuffix(end), "\(all)")
         }
     }
 
     @Test(
         "a script's write on the replica port gets READONLY from feature version 16",
-        arguments: [ApplyLevel.replicaScripts - 1, ApplyLevel.replicaScripts], [0, 1])
-    func replicaPort(level: UInt16, node: Int) throws {
-        let users = try Operator(level: level)
+        arguments: [FeatureVersion.replicaScripts - 1, FeatureVersion.replicaScripts], [0, 1])
+    func replicaPort(featureVersion: UInt16, node: Int) throws {
+        let users = try Operator(featureVersion: featureVersion)
         try users.set("on >pw ~a +@all")
         let client = users.rig.connect(node, .replica)
         func call(_ line: String...) -> [String] {
@@ -89,7 +94,8 @@ import Testing
             users.rig.advance(milliseconds: 100)
             return replies + users.rig.take(client)
         }
-        let refusal = level < ApplyLevel.replicaScripts ? "-ERR Write commands" : "-READONLY "
+        let refusal =
+            featureVersion < FeatureVersion.replicaScripts ? "-ERR Write commands" : "-READONLY "
         expect(run(call("INCR", "a")).hasPrefix(refusal))
         expect(run(["AUTH", "app", "pw"]), equals: "+OK\r\n")
         expect(run(call("INCR", "a")).hasPrefix(refusal))
@@ -100,8 +106,8 @@ import Testing
     }
 
     @Test("ONCE recognizes a restricted user's script that ran before the upgrade")
-    func onceOfLevelNine() throws {
-        let users = try Operator(level: ApplyLevel.users)
+    func onceOfFeatureVersionNine() throws {
+        let users = try Operator(featureVersion: FeatureVersion.users)
         try users.set("on >pw ~a* +@all")
         let client = users.login(0)
         let requests = [
@@ -119,7 +125,7 @@ import Testing
         let admin = try Operator()
         let rig = admin.rig
         try admin.set("on >pw +@all ~*")
-        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        rig.delivers = { _, to, message in to != 2 || message.group != .metadata }
         try admin.set("on >pw +@all -incr ~a*")
         let script = """
             redis.pcall('INCR', 'a1') redis.pcall('SET', 'b', 1)
@@ -196,7 +202,7 @@ import Testing
         }
         let rig = admin.rig
         try admin.set("on >old +@all ~*")
-        rig.delivers = { _, to, message in to != 2 || message.group != .directory }
+        rig.delivers = { _, to, message in to != 2 || message.group != .metadata }
         try admin.set("on >new +@all ~*")
         let client = rig.connect(2, .plain)
         expect(rig.run([["AUTH", "app", "old"]], on: client), equals: "")
@@ -206,7 +212,7 @@ import Testing
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
         expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$3\r\napp\r\n")
-        rig.tell(2, .usersAreCurrent(DirectoryState()))
+        rig.tell(2, .usersAreCurrent(ClusterMetadata()))
         expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$7\r\ndefault\r\n")
         expect(rig.run([["PING"]], on: implicit), equals: "+PONG\r\n")
     }

@@ -176,10 +176,10 @@ import Testing
 
     @Test(
         "a request is tried again when its key has changed; with the first release, when a write names it",
-        arguments: [ApplyLevel.first, ApplyLevel.newest])
-    func triedAgain(level: UInt16) throws {
+        arguments: [FeatureVersion.first, FeatureVersion.newest])
+    func triedAgain(featureVersion: UInt16) throws {
         let rig = try ClusterRig()
-        rig.link(applyLevel: level)
+        rig.link(featureVersion: featureVersion)
         let client = rig.connect(0)
         let group = ["XGROUP", "CREATE", "{b}s", "g", "0", "MKSTREAM"]
         expect(rig.run([group], on: client), equals: "+OK\r\n")
@@ -198,7 +198,9 @@ import Testing
         // Neither gives the consumer anything.
         expect(rig.run([["EXPIRE", "{b}s", "1000"]], on: client), equals: ":1\r\n")
         expect(rig.run([["SET", "{b}other", "1"]], on: client), equals: "+OK\r\n")
-        expect(try idle() < 1000 ? level == ApplyLevel.first : level == ApplyLevel.newest)
+        expect(
+            try idle() < 1000
+                ? featureVersion == FeatureVersion.first : featureVersion == FeatureVersion.newest)
         rig.advance(milliseconds: 5000)
         expect(rig.run([["XADD", "{b}s", "1-1", "v", "a"]], on: client), equals: "$3\r\n1-1\r\n")
         expect(rig.take(waiting), equals: Self.entry("1-1", "a", of: "{b}s"))

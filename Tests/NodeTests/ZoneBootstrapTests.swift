@@ -11,8 +11,9 @@ import Topology
     /// One machine for each letter, which is its zone. The first `seedCount` are the seeds; `older` ones run release 0.3.0.
     private static func started(
         _ zones: String, seedCount: Int, older: [Int] = [], seed: UInt64
-    ) throws -> HomeWorld {
-        let world = HomeWorld(seedCount: seedCount, extraCount: zones.count - seedCount, seed: seed)
+    ) throws -> ControlPlaneWorld {
+        let world = ControlPlaneWorld(
+            seedCount: seedCount, extraCount: zones.count - seedCount, seed: seed)
         // Its loops can't split.
         (world.shardCount, world.growth.shardsPerNode) = (6, 0)
         world.growth.joinMilliseconds = 2_000
@@ -23,15 +24,18 @@ import Topology
         for index in world.machines.indices {
             for other in world.machines.indices where other != index {
                 let node = try require(world.node(other))
-                let level = older.contains(index) || older.contains(other) ? 14 : ApplyLevel.newest
-                world.act(on: index) { $0.linkUp(node, applyLevel: level, now: $1, into: &$2) }
+                let featureVersion =
+                    older.contains(index) || older.contains(other) ? 14 : FeatureVersion.newest
+                world.act(on: index) {
+                    $0.linkUp(node, featureVersion: featureVersion, now: $1, into: &$2)
+                }
             }
         }
         return world
     }
 
     /// Runs until the shards are proposed, and returns their first placement.
-    private static func firstPlans(_ world: HomeWorld, within milliseconds: Int) throws
+    private static func firstPlans(_ world: ControlPlaneWorld, within milliseconds: Int) throws
         -> [ShardPlan]
     {
         var plans: [ShardPlan]?
@@ -44,13 +48,13 @@ import Topology
         return try require(plans)
     }
 
-    private static func zones(of nodes: [NodeID], _ world: HomeWorld) -> String {
+    private static func zones(of nodes: [NodeID], _ world: ControlPlaneWorld) -> String {
         world.machines.indices.filter { world.node($0).map(nodes.contains) == true }
             .map { world.machines[$0].labels.zone }.sorted().joined()
     }
 
-    private static func voterZones(_ world: HomeWorld) -> String {
-        zones(of: world.groups[.directory]?.configuration.voters.map(\.node) ?? [], world)
+    private static func voterZones(_ world: ControlPlaneWorld) -> String {
+        zones(of: world.groups[.metadata]?.configuration.voters.map(\.node) ?? [], world)
     }
 
     @Test(
@@ -85,34 +89,34 @@ import Topology
         let world = try Self.started("aabc", seedCount: 4, older: [index], seed: 2)
         _ = try Self.firstPlans(world, within: 6_000)
         world.run(milliseconds: 1_000)
-        let shards = world.machines[0].directory.shards
-        expect(shards.count == 6 && world.machines.allSatisfy { $0.directory.shards == shards })
+        let shards = world.machines[0].metadata.shards
+        expect(shards.count == 6 && world.machines.allSatisfy { $0.metadata.shards == shards })
     }
 
     @Test("a node that never reports its zone delays the shards only for a while") func silentNode()
     {
-        var directory = DirectoryState()
+        var metadata = ClusterMetadata()
         let nodes = [NodeID(1), NodeID(2)]
-        let founders = nodes.map { Member(replica: ReplicaID($0.rawValue), node: $0) }
-        _ = directory.apply(
+        let initialMembers = nodes.map { Member(replica: ReplicaID($0.rawValue), node: $0) }
+        _ = metadata.apply(
             .createCluster(
-                ClusterFounding(
+                ClusterBootstrap(
                     clusterID: ClusterID(1), name: "demo", hashSecret: 1, replicationFactor: 3,
-                    founders: founders)))
-        var levels = SortedMap<NodeID, UInt16>()
+                    initialMembers: initialMembers)))
+        var featureVersions = SortedMap<NodeID, UInt16>()
         for node in nodes {
             let address = Address(host: "machine\(node.rawValue)", port: 1)
             let addresses = AdvertisedAddresses(
                 peer: address, cluster: address, plain: address, admin: address)
-            _ = directory.apply(.registerNode(node, addresses))
-            levels[node] = ApplyLevel.newest
+            _ = metadata.apply(.registerNode(node, addresses))
+            featureVersions[node] = FeatureVersion.newest
         }
         var roster = BootstrapRoster()
         roster.note(NodeLabels(), of: nodes[0])
         let patience = BootstrapRoster.patienceMilliseconds
         let holders = [0, patience - 1, patience].map { milliseconds in
             roster.holders(
-                seeds: nodes, joining: [], levels: levels, directory: directory,
+                seeds: nodes, joining: [], featureVersions: featureVersions, metadata: metadata,
                 now: Instant.zero.advanced(milliseconds: milliseconds))?.keys
         }
         expect(holders, equals: [nil, nil, nodes])

@@ -10,11 +10,11 @@ import Testing
 @Suite("Request scripts") struct RequestScriptTests {
     static let names = ["multibulk", "inline", "refused"]
 
-    private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "Scripts")
 
     @Test("answer as written", arguments: names) func answers(name: String) throws {
-        let file = Self.folder.appending(path: "\(name).txt")
+        let file = Self.directory.appending(path: "\(name).txt")
         let script = try String(contentsOf: file, encoding: .utf8)
         let answered = Self.answered(script)
         if ProcessInfo.processInfo.environment["MARTLET_REWRITE"] == "1" {
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test("are all run") func allAreRun() throws {
-        let found = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path())
+        let found = try FileManager.default.contentsOfDirectory(atPath: Self.directory.path())
         expect(found.sorted(), equals: Self.names.map { "\($0).txt" }.sorted())
     }
 

@@ -32,28 +32,28 @@ import Testing
             ])
     }
 
-    @Test("make the journal's requests wait, and are no failure") func journal() async {
+    @Test("make the journal's requests wait, and are no failure") func wal() async {
         // The limit is the whole process's.
         await #expect(processExitsWith: .success) {
-            let temporary = try TemporaryFolder()
+            let temporary = try TemporaryDirectory()
             let shortages = Atomic(0)
-            let folder = JournalFolder(
+            let directory = WALDirectory(
                 path: temporary.path,
                 shortage: DescriptorShortage { _, _ in
                     shortages.add(1, ordering: .relaxed)
                     allowDescriptors(1000)
                 })
             let outcomes = Mutex<[DiskOutcome]>([])
-            folder.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
-            _ = folder.perform(.createSegment(1, byteCount: 4096))
-            folder.finish()
+            directory.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
+            _ = directory.perform(.createSegment(1, byteCount: 4096))
+            directory.finish()
             allowDescriptors(3)
             let write = DiskRequest.write(segment: 1, offset: 0, bytes: [7], sync: true)
-            precondition(folder.performAtOnce(write) == nil)
-            precondition(folder.perform(write) == .done)
+            precondition(directory.performAtOnce(write) == nil)
+            precondition(directory.perform(write) == .done)
             precondition(shortages.load(ordering: .relaxed) == 1)
 
-            let other = JournalFolder(path: temporary.path)
+            let other = WALDirectory(path: temporary.path)
             other.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
             allowDescriptors(3)
             for count in [3, 1000] {
@@ -64,9 +64,9 @@ import Testing
             let refused = DiskOutcome.full(
                 code: EMFILE, operation: "open \(temporary.path)/segment.tmp")
             precondition(outcomes.withLock { $0 } == [.done, refused, .done])
-            let files = try folder.files().sorted()
+            let files = try directory.files().sorted()
             precondition(files == [.segment(1), .segment(2)], "\(files)")
-            let first = try folder.read(.segment(1)).first
+            let first = try directory.read(.segment(1)).first
             precondition(first == 7)
         }
     }

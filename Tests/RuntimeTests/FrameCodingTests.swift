@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct FrameCodingTests {
     private static let frames = [
-        PeerFrame(type: .consensus, body: [1, 2, 3]), PeerFrame(type: .home, body: []),
+        PeerFrame(type: .consensus, body: [1, 2, 3]), PeerFrame(type: .controlPlane, body: []),
         PeerFrame(type: .snapshotChunk, body: [UInt8](repeating: 7, count: 5000)),
         PeerFrame(type: .consensus, body: [9]),
     ]
@@ -51,15 +51,15 @@ import Testing
     }
 
     @Test("a byte changed anywhere in a frame is noticed")
-    func damage() {
+    func corruption() {
         var bytes: [UInt8] = []
         FrameCoding.append(PeerFrame(type: .consensus, body: [1, 2, 3]), to: &bytes)
         for place in bytes.indices {
-            var damaged = bytes
-            damaged[place] ^= 0x40
+            var corrupt = bytes
+            corrupt[place] ^= 0x40
             var decoder = FrameDecoder()
             var received: [PeerFrame] = []
-            try? decoder.receive(damaged.span, into: &received)
+            try? decoder.receive(corrupt.span, into: &received)
             expect(received.isEmpty)
         }
     }
@@ -82,18 +82,18 @@ import Testing
         bytes.append(littleEndian: UInt32(2))
         bytes.append(littleEndian: crc32c([200, 5].span))
         bytes += [200, 5]
-        FrameCoding.append(PeerFrame(type: .home, body: [4]), to: &bytes)
+        FrameCoding.append(PeerFrame(type: .controlPlane, body: [4]), to: &bytes)
         var decoder = FrameDecoder()
         var received: [PeerFrame] = []
         try decoder.receive(bytes.span, into: &received)
-        expect(received, equals: [PeerFrame(type: .home, body: [4])])
+        expect(received, equals: [PeerFrame(type: .controlPlane, body: [4])])
         expect(decoder.unknownCount, equals: 1)
     }
 
     @Test("a frame's form is fixed")
     func golden() {
         var bytes: [UInt8] = []
-        FrameCoding.append(PeerFrame(type: .home, body: [0x31, 0x32]), to: &bytes)
+        FrameCoding.append(PeerFrame(type: .controlPlane, body: [0x31, 0x32]), to: &bytes)
         expect(bytes, equals: [3, 0, 0, 0, 0xBB, 0xD0, 0x7E, 0x08, 3, 0x31, 0x32])
     }
 }

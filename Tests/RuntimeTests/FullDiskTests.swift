@@ -10,13 +10,13 @@ import Testing
 
 @Suite("A journal's files on a full disk") struct FullDiskTests {
     @Test("a head takes its room once and for all") func head() throws {
-        let temporary = try TemporaryFolder()
+        let temporary = try TemporaryDirectory()
         let path = temporary.path + "/journal"
-        try FileSystem.makeFolder(path)
-        let folder = JournalFolder(path: path)
+        try FileSystem.makeDirectory(path)
+        let directory = WALDirectory(path: path)
         for number: UInt8 in 1...3 {
-            expect(folder.perform(.writeHead([number, number])), equals: .done)
-            try expect(folder.read(.head), equals: [number, number])
+            expect(directory.perform(.writeHead([number, number])), equals: .done)
+            try expect(directory.read(.head), equals: [number, number])
         }
         // The second file is the one before: what exchanges the two makes none.
         try expect(FileSystem.read(path + ".head.tmp"), equals: [2, 2])
@@ -25,20 +25,21 @@ import Testing
 
     @Test("a segment that can't be made fails what it was made for, and leaves nothing")
     func segment() throws {
-        let temporary = try TemporaryFolder()
-        let folder = JournalFolder(path: temporary.path)
+        let temporary = try TemporaryDirectory()
+        let directory = WALDirectory(path: temporary.path)
         let outcomes = Mutex<[DiskOutcome]>([])
-        folder.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
-        expect(folder.perform(.createSegment(1, byteCount: 4096)), equals: .done)
-        folder.finish()
-        // A folder in the place of the file: no root may write to that.
-        try FileSystem.makeFolder(temporary.path + "/segment.tmp")
-        expect(folder.perform(.createSegment(2, byteCount: 4096)), equals: .done)
-        folder.finish()
+        directory.whenSegmentMade { outcome in outcomes.withLock { $0.append(outcome) } }
+        expect(directory.perform(.createSegment(1, byteCount: 4096)), equals: .done)
+        directory.finish()
+        // A directory in the place of the file: no root may write to that.
+        try FileSystem.makeDirectory(temporary.path + "/segment.tmp")
+        expect(directory.perform(.createSegment(2, byteCount: 4096)), equals: .done)
+        directory.finish()
         let failure = DiskOutcome.failed(
             code: EISDIR, operation: "open \(temporary.path)/segment.tmp")
         expect(outcomes.withLock { $0 }, equals: [.done, failure])
         expect(
-            folder.perform(.sync(segment: 1)), equals: failure, "nothing is done after a failure")
+            directory.perform(.sync(segment: 1)), equals: failure, "nothing is done after a failure"
+        )
     }
 }

@@ -13,12 +13,12 @@ import Topology
 
     private static func identity(
         node: UInt64, cluster: UInt64? = 77, protocols: ClosedRange<UInt16> = 1...1,
-        applyLevels: ClosedRange<UInt16> = 1...1, kind: LinkKind = .consensus
+        featureVersions: ClosedRange<UInt16> = 1...1, kind: LinkKind = .consensus
     ) -> LinkIdentity {
         var starts = StartHistory()
         starts.begin(node * 1000)
         return LinkIdentity(
-            protocols: protocols, applyLevels: applyLevels,
+            protocols: protocols, featureVersions: featureVersions,
             cluster: cluster.map { ClusterID($0) }, node: NodeID(node), starts: starts, loop: 3,
             kind: kind)
     }
@@ -47,7 +47,7 @@ import Topology
         /// All that each of them sent.
         var sentByInitiator: [UInt8] = []
         var sentByAcceptor: [UInt8] = []
-        var seals: [LinkSeal?] = []
+        var ciphers: [LinkCipher?] = []
     }
 
     private static func receive(
@@ -97,27 +97,27 @@ import Topology
                     toInitiator, by: &initiator, chunk: chunk, into: &toAcceptor)
             }
         }
-        outcome.seals = [initiator.makeSeal(), acceptor.makeSeal()]
+        outcome.ciphers = [initiator.makeCipher(), acceptor.makeCipher()]
         return outcome
     }
 
     @Test(
         "ends of this release agree on a seal that no other handshake has, and earlier ones on none"
     )
-    func seal() throws {
-        func run(_ protocols: ClosedRange<UInt16>, challenge: UInt8 = 0x11) -> [LinkSeal?] {
+    func cipher() throws {
+        func run(_ protocols: ClosedRange<UInt16>, challenge: UInt8 = 0x11) -> [LinkCipher?] {
             Self.run(
                 Self.initiator(Self.identity(node: 1, protocols: 1...2), challenge: challenge),
                 Self.acceptor(Self.identity(node: 2, protocols: protocols))
-            ).seals
+            ).ciphers
         }
         expect(run(1...1).allSatisfy { $0 == nil })
-        let seals = run(1...2)
+        let ciphers = run(1...2)
         var (record, opened): ([UInt8], [UInt8]) = ([], [])
         let text = Array("text".utf8)
-        try require(seals[0]).seal(text.span, into: &record)
+        try require(ciphers[0]).encrypt(text.span, into: &record)
         let sent = record
-        try require(seals[1]).open(sent.span) { opened.append(copying: $0) }
+        try require(ciphers[1]).open(sent.span) { opened.append(copying: $0) }
         expect(opened, equals: text)
         let other = try require(run(1...2, challenge: 0x55)[1])
         #expect(throws: FrameFailure.forged) { try other.open(sent.span) { _ in } }
@@ -261,7 +261,7 @@ import Topology
 
     private static let mismatches: [(LinkIdentity, UInt8)] = [
         (identity(node: 2, cluster: 78), 4), (identity(node: 3), 5), (identity(node: 1), 6),
-        (identity(node: 2, protocols: 2...9), 2), (identity(node: 2, applyLevels: 4...4), 3),
+        (identity(node: 2, protocols: 2...9), 2), (identity(node: 2, featureVersions: 4...4), 3),
     ]
 
     @Test("mismatches end it on both sides, with their reason", arguments: mismatches)

@@ -11,8 +11,8 @@ import Topology
 @Suite(.serialized) struct NodeRuntimeTests {
     @Test("a new folder becomes a node that serves, and keeps what it took", arguments: [1, 2])
     func restart(loopCount: Int) throws {
-        let folder = try TemporaryFolder()
-        var configuration = TestNode.configuration(folder: folder.path + "/data")
+        let directory = try TemporaryDirectory()
+        var configuration = TestNode.configuration(directory: directory.path + "/data")
         configuration.settings.loopCount = loopCount
         var firstID: NodeID?
         do {
@@ -35,8 +35,8 @@ import Topology
 
     @Test("the default limit of memory leaves room for the loops that the folder has")
     func memoryLimit() throws {
-        let folder = try TemporaryFolder()
-        var configuration = TestNode.configuration(folder: folder.path + "/data")
+        let directory = try TemporaryDirectory()
+        var configuration = TestNode.configuration(directory: directory.path + "/data")
         configuration.availableMemory = AvailableMemory(byteCount: 512 << 20, isOfCgroup: true)
         for loopCount in [2, 1] {
             configuration.settings.loopCount = loopCount
@@ -54,28 +54,28 @@ import Topology
     @Test(
         "a node whose journal has lost its segments, or its head, starts and serves none of it",
         arguments: Loss.allCases)
-    func losesJournal(loss: Loss) throws {
-        let folder = try TemporaryFolder()
-        let path = folder.path + "/data"
-        let configuration = TestNode.configuration(folder: path)
+    func losesWAL(loss: Loss) throws {
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/data"
+        let configuration = TestNode.configuration(directory: path)
         for _ in 0..<2 {
             let node = try NodeRuntime.start(configuration)
             try expect(TestNode.ask(node, "SET a 1"), equals: "+OK\r\n")
             node.requestStop()
             expect(node.run(), equals: .requested)
         }
-        let journal = path + "/journal-0"
-        let segments = try FileSystem.names(in: journal).filter { $0.hasPrefix("segment-") }
-        let newest = try require(try segments.last { try hasBegun("\(journal)/\($0)") })
+        let wal = path + "/journal-0"
+        let segments = try FileSystem.names(in: wal).filter { $0.hasPrefix("segment-") }
+        let newest = try require(try segments.last { try hasBegun("\(wal)/\($0)") })
         switch loss {
-        case .newestSegment: try FileSystem.remove("\(journal)/\(newest)")
+        case .newestSegment: try FileSystem.remove("\(wal)/\(newest)")
         case .allSegments:
-            for name in segments { try FileSystem.remove("\(journal)/\(name)") }
-        case .head: try FileSystem.remove(journal + ".head")
+            for name in segments { try FileSystem.remove("\(wal)/\(name)") }
+        case .head: try FileSystem.remove(wal + ".head")
         }
         for _ in 0..<2 {
-            let found = try Journal.recover(
-                from: JournalFolder(path: journal), settings: JournalSettings(),
+            let found = try WriteAheadLog.recover(
+                from: WALDirectory(path: wal), settings: WALSettings(),
                 mustHaveHead: true, bootID: 1, seed: 1,
                 now: Moment(boot: .zero, wallMilliseconds: 0))
             expect(found.mayHaveLostGroups)
@@ -97,8 +97,8 @@ import Topology
 
     @Test("in periodic mode, too, what was taken before a clean stop is there after it")
     func periodic() throws {
-        let folder = try TemporaryFolder()
-        var configuration = TestNode.configuration(folder: folder.path)
+        let directory = try TemporaryDirectory()
+        var configuration = TestNode.configuration(directory: directory.path)
         configuration.settings.durability = .periodic
         do {
             let node = try NodeRuntime.start(configuration)
@@ -115,19 +115,19 @@ import Topology
 
     @Test("a second node on a folder, and a second one on a port, are refused")
     func refusals() throws {
-        let folder = try TemporaryFolder()
-        let configuration = TestNode.configuration(folder: folder.path + "/one")
+        let directory = try TemporaryDirectory()
+        let configuration = TestNode.configuration(directory: directory.path + "/one")
         let node = try NodeRuntime.start(configuration)
-        let sameFolder = #expect(throws: StartError.self) {
+        let sameDirectory = #expect(throws: StartError.self) {
             try NodeRuntime.start(configuration)
         }
-        expect("\(try require(sameFolder))".contains("is in use by process"))
-        var other = TestNode.configuration(folder: folder.path + "/two")
+        expect("\(try require(sameDirectory))".contains("is in use by process"))
+        var other = TestNode.configuration(directory: directory.path + "/two")
         other.settings.clusterListen = node.listeners.cluster
         #expect(throws: StartError.portTaken(listener: "cluster", node.listeners.cluster)) {
             try NodeRuntime.start(other)
         }
-        other = TestNode.configuration(folder: folder.path + "/two")
+        other = TestNode.configuration(directory: directory.path + "/two")
         other.settings.clusterListen = Address(host: "192.0.2.1", port: 7000)
         let notOurs = #expect(throws: StartError.self) { try NodeRuntime.start(other) }
         expect("\(try require(notOurs))".contains("192.0.2.1:7000: address not available"))
@@ -137,8 +137,8 @@ import Topology
 
     @Test("a folder of another cluster is refused")
     func otherCluster() throws {
-        let folder = try TemporaryFolder()
-        var configuration = TestNode.configuration(folder: folder.path)
+        let directory = try TemporaryDirectory()
+        var configuration = TestNode.configuration(directory: directory.path)
         do {
             let node = try NodeRuntime.start(configuration)
             try expect(TestNode.ask(node, "SET a 1"), equals: "+OK\r\n")
@@ -154,15 +154,15 @@ import Topology
     }
 
     @Test("a garbled identity is refused as damage")
-    func damagedIdentity() throws {
-        let folder = try TemporaryFolder()
-        let configuration = TestNode.configuration(folder: folder.path)
+    func corruptIdentity() throws {
+        let directory = try TemporaryDirectory()
+        let configuration = TestNode.configuration(directory: directory.path)
         do {
             let node = try NodeRuntime.start(configuration)
             node.requestStop()
             _ = node.run()
         }
-        try FileSystem.replace(folder.path + "/identity", with: [1, 2, 3])
+        try FileSystem.replace(directory.path + "/identity", with: [1, 2, 3])
         let error = #expect(throws: StartError.self) { try NodeRuntime.start(configuration) }
         guard case .corrupt = try require(error) else {
             Issue.record("refused for another reason: \(String(describing: error))")
@@ -172,9 +172,9 @@ import Topology
 
     @Test("three nodes find each other, and serve when one of them is gone", arguments: [1, 2])
     func cluster(loopCount: Int) throws {
-        let folder = try TemporaryFolder()
+        let directory = try TemporaryDirectory()
         let configurations = try TestNode.cluster(
-            of: 3, folder: folder.path, loopCount: loopCount)
+            of: 3, directory: directory.path, loopCount: loopCount)
         var nodes = try configurations.map { try NodeRuntime.start($0) }
         for number in 0..<20 {
             try expect(TestNode.askAny(nodes, "SET key-\(number) \(number)"), equals: "+OK\r\n")
@@ -197,8 +197,8 @@ import Topology
 
     @Test("a node that doesn't know the secret gets no link and no gossip")
     func wrongSecret() throws {
-        let folder = try TemporaryFolder()
-        var configurations = try TestNode.cluster(of: 3, folder: folder.path, loopCount: 1)
+        let directory = try TemporaryDirectory()
+        var configurations = try TestNode.cluster(of: 3, directory: directory.path, loopCount: 1)
         configurations[2].credentials.secrets = [Array("not the secret".utf8)]
         let nodes = try configurations.map { try NodeRuntime.start($0) }
         // All three must promise, so that a cluster with the stranger in its list never begins.

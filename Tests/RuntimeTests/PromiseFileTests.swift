@@ -8,11 +8,11 @@ import Testing
 @Suite("The recorded election timeout") struct PromiseFileTests {
     @Test("only the first start with a lower timeout waits, for at least the difference")
     func lowered() throws {
-        let folder = try TemporaryFolder()
+        let directory = try TemporaryDirectory()
         var warnings: [String] = []
         let start = SystemClock.sinceBoot()
         for timeout in [300, 500, 300, 300] {
-            let promise = PromiseFile(directory: folder.path).renew(milliseconds: timeout) {
+            let promise = PromiseFile(directory: directory.path).renew(milliseconds: timeout) {
                 warnings.append($0)
             }
             expect(promise, equals: timeout)
@@ -22,9 +22,9 @@ import Testing
     }
 
     @Test("a promise that can't be recorded isn't made") func unwritable() throws {
-        let folder = try TemporaryFolder()
+        let directory = try TemporaryDirectory()
         expect(
-            PromiseFile(directory: folder.path + "/missing").renew(milliseconds: 3000) { _ in },
+            PromiseFile(directory: directory.path + "/missing").renew(milliseconds: 3000) { _ in },
             equals: 50)
     }
 }

@@ -11,13 +11,13 @@ import Topology
 enum TestNode {
     private static let anyPort = Address(host: "127.0.0.1", port: 0)
 
-    static func configuration(folder: String) -> NodeConfiguration {
+    static func configuration(directory: String) -> NodeConfiguration {
         var configuration = NodeConfiguration(
             settings: .standard,
             advertised: AdvertisedAddresses(
                 peer: anyPort, cluster: anyPort, plain: anyPort, admin: anyPort),
             sentinelAddress: nil, replicaAddress: nil, log: { _, _ in })
-        configuration.settings.dataDirectory = folder
+        configuration.settings.dataDirectory = directory
         configuration.settings.peerListen = anyPort
         configuration.settings.clusterListen = anyPort
         configuration.settings.plainListen = nil
@@ -29,13 +29,13 @@ enum TestNode {
     }
 
     /// `count` nodes whose seeds are each other.
-    static func cluster(of count: Int, folder: String, loopCount: Int) throws
+    static func cluster(of count: Int, directory: String, loopCount: Int) throws
         -> [NodeConfiguration]
     {
         let ports = try freePorts(count)
         let seeds = ports.map { Address(host: "127.0.0.1", port: $0) }
         return (0..<count).map { number in
-            var node = configuration(folder: "\(folder)/node-\(number)")
+            var node = configuration(directory: "\(directory)/node-\(number)")
             node.settings.peerListen = seeds[number]
             node.advertised.peer = seeds[number]
             node.credentials.secrets = [Array("the secret".utf8)]

@@ -16,23 +16,28 @@ enum Catalog {
         "d": ["c": #"C:\dir"#, "n": "inf"],
     ]
 
-    static func request(_ query: String, _ options: String = "", level: UInt16 = ApplyLevel.newest)
+    static func request(
+        _ query: String, _ options: String = "", featureVersion: UInt16 = FeatureVersion.newest
+    )
         throws(SearchError)
         -> SearchRequest
     {
         try SearchRequest(
             words: [Array(query.utf8)] + words(options),
-            for: try IndexDefinition(words: words(schema), level: level), level: level
+            for: try IndexDefinition(words: words(schema), featureVersion: featureVersion),
+            featureVersion: featureVersion
         ) { 111_200 * ($0.latitude - $1.latitude).magnitude }
     }
 
     /// The keys that match, joined.
-    static func find(_ query: String, _ options: String = "", level: UInt16 = ApplyLevel.newest)
+    static func find(
+        _ query: String, _ options: String = "", featureVersion: UInt16 = FeatureVersion.newest
+    )
         throws -> String
     {
         let (query, definition) = (
-            try request(query, options, level: level).query,
-            try IndexDefinition(words: words(schema), level: level)
+            try request(query, options, featureVersion: featureVersion).query,
+            try IndexDefinition(words: words(schema), featureVersion: featureVersion)
         )
         var (builder, meter, found) = (RecordBuilder(), WorkMeter(), "")
         for (key, fields) in hashes {

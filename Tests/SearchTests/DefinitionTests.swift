@@ -6,7 +6,8 @@ import Testing
 @Suite("Index definitions") struct DefinitionTests {
     @Test("options and fields are read in any case") func parsing() throws {
         let line = "i on json prefix 2 a: b: NOHL schema $.t as t tag sortable $.n numeric"
-        let definition = try IndexDefinition(words: words(line), level: ApplyLevel.newest)
+        let definition = try IndexDefinition(
+            words: words(line), featureVersion: FeatureVersion.newest)
         expect(definition.isJSON && definition.prefixes == words("a: b:"))
         expect(definition.fields.map(\.name), equals: words("t $.n"))
         expect(definition.fields.map(\.kind), equals: [.tag, .numeric])
@@ -16,7 +17,7 @@ import Testing
 
     @Test("the default is all hashes, with commas between tags") func defaults() throws {
         let definition = try IndexDefinition(
-            words: words("i SCHEMA t TAG"), level: ApplyLevel.newest)
+            words: words("i SCHEMA t TAG"), featureVersion: FeatureVersion.newest)
         expect(!definition.isJSON && definition.prefixes == [[]])
         expect(definition.fields[0].separator, equals: UInt8(ascii: ","))
     }
@@ -35,17 +36,21 @@ import Testing
         ])
     func refusals(line: String, message: String) {
         expect(
-            refusal { try IndexDefinition(words: words(line), level: ApplyLevel.newest) }.contains(
+            refusal {
+                try IndexDefinition(words: words(line), featureVersion: FeatureVersion.newest)
+            }.contains(
                 message))
     }
 
     @Test("fields are counted before a path is parsed") func earlyCount() {
         let line = words(
             "i ON JSON SCHEMA" + String(repeating: " $[ TAG", count: SearchLimits.fieldCount + 1))
-        for (level, reason) in [
-            (ApplyLevel.newest, "1024 fields"), (ApplyLevel.search, "invalid path"),
+        for (featureVersion, reason) in [
+            (FeatureVersion.newest, "1024 fields"), (FeatureVersion.search, "invalid path"),
         ] {
-            expect(refusal { try IndexDefinition(words: line, level: level) }.contains(reason))
+            expect(
+                refusal { try IndexDefinition(words: line, featureVersion: featureVersion) }
+                    .contains(reason))
         }
     }
 
@@ -58,7 +63,9 @@ import Testing
             "i PREFIX \(prefixCount)\(String(repeating: " p", count: prefixCount)) SCHEMA t TAG",
         ] {
             let isAccepted =
-                refusal { try IndexDefinition(words: words(line), level: ApplyLevel.newest) }
+                refusal {
+                    try IndexDefinition(words: words(line), featureVersion: FeatureVersion.newest)
+                }
                 == "accepted"
             expect(isAccepted, equals: (excess == 0), "\(line.suffix(30))")
         }
@@ -66,15 +73,16 @@ import Testing
 
     @Test("FT.ALTER adds fields, and can't change the last one") func altering() throws {
         let definition = try IndexDefinition(
-            words: words("i SCHEMA t TAG"), level: ApplyLevel.newest)
+            words: words("i SCHEMA t TAG"), featureVersion: FeatureVersion.newest)
         let altered = try definition.altered(
-            by: words("SKIPINITIALSCAN SCHEMA ADD n NUMERIC"), level: ApplyLevel.newest)
+            by: words("SKIPINITIALSCAN SCHEMA ADD n NUMERIC"), featureVersion: FeatureVersion.newest
+        )
         expect(altered.words, equals: words("i SCHEMA t TAG n NUMERIC"))
         for added in ["t NUMERIC", "SORTABLE AS x TAG", "NOINDEX TAG"] {
             expect(
                 refusal {
                     try definition.altered(
-                        by: words("SCHEMA ADD \(added)"), level: ApplyLevel.newest)
+                        by: words("SCHEMA ADD \(added)"), featureVersion: FeatureVersion.newest)
                 },
                 differsFrom: "accepted")
         }
@@ -82,7 +90,8 @@ import Testing
 
     @Test("the stored bytes never change") func golden() throws {
         let index = CatalogEntry.index(
-            try IndexDefinition(words: words("i SCHEMA t TAG"), level: ApplyLevel.newest))
+            try IndexDefinition(
+                words: words("i SCHEMA t TAG"), featureVersion: FeatureVersion.newest))
         let alias = CatalogEntry.alias(name: [0x61], index: [0x69])
         for (entry, expected) in [
             (index, "01" + "0100000069" + "06000000534348454d41" + "0100000074" + "03000000544147"),

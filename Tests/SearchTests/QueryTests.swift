@@ -59,7 +59,7 @@ import Testing
         ])
     func negations(query: String, keys: String, formerKeys: String) throws {
         try expect(Catalog.find(query), equals: keys)
-        try expect(Catalog.find(query, level: ApplyLevel.search), equals: formerKeys)
+        try expect(Catalog.find(query, featureVersion: FeatureVersion.search), equals: formerKeys)
     }
 
     @Test(
@@ -73,7 +73,9 @@ import Testing
             let query = parts.joined(separator: joint)
             let expected = try Catalog.find(parts.joined(separator: " "), dialect)
             try expect(Catalog.find(query, dialect), equals: expected, "\(query)")
-            let former = refusal { try Catalog.request(query, dialect, level: ApplyLevel.search) }
+            let former = refusal {
+                try Catalog.request(query, dialect, featureVersion: FeatureVersion.search)
+            }
             expect(former, differsFrom: "accepted")
         }
     }
@@ -91,7 +93,8 @@ import Testing
     func escapes(query: String, value: String, keys: String, formerKeys: String) throws {
         let options = "PARAMS 2 p \(value) DIALECT 2"
         try expect(Catalog.find(query, options), equals: keys)
-        try expect(Catalog.find(query, options, level: ApplyLevel.search), equals: formerKeys)
+        try expect(
+            Catalog.find(query, options, featureVersion: FeatureVersion.search), equals: formerKeys)
     }
 
     @Test(
@@ -168,7 +171,9 @@ import Testing
         ] {
             let query = "@unknown:{a} " + ending
             expect(refusal { try Catalog.request(query, options) }.contains(reason), "\(reason)")
-            let former = refusal { try Catalog.request(query, options, level: ApplyLevel.search) }
+            let former = refusal {
+                try Catalog.request(query, options, featureVersion: FeatureVersion.search)
+            }
             expect(former.contains("Unknown field"))
         }
     }
@@ -202,8 +207,9 @@ import Testing
             default: draw(depth - 1) + choice("", "|", "&&", "AND ") + draw(depth - 1)
             }
         }
-        let level = ApplyLevel.newest
-        let definition = try IndexDefinition(words: words(Catalog.schema), level: level)
+        let featureVersion = FeatureVersion.newest
+        let definition = try IndexDefinition(
+            words: words(Catalog.schema), featureVersion: featureVersion)
         for _ in 0..<1000 {
             let count = SearchLimits.queryDepth - 1 - generator.below(6)
             let core = draw(6)
@@ -212,7 +218,7 @@ import Testing
                     .utf8)
             var parser = QueryParser(
                 text, for: definition, dialect: dialect, parameters: try QueryParameters([]),
-                level: level
+                featureVersion: featureVersion
             ) { _, _ in 0 }
             let early = refusal {
                 try QueryPrecheck.checkStructure(of: text.span, dialect: dialect)
@@ -237,10 +243,13 @@ import Testing
     }
 
     @Test("a label of RETURN is not checked as a path") func label() throws {
-        let level = ApplyLevel.newest
-        let definition = try IndexDefinition(words: words("i ON JSON SCHEMA $.t TAG"), level: level)
+        let featureVersion = FeatureVersion.newest
+        let definition = try IndexDefinition(
+            words: words("i ON JSON SCHEMA $.t TAG"), featureVersion: featureVersion)
         let line = words("* RETURN 3 $.t AS $[?" + String(repeating: "(", count: 40))
-        let request = try SearchRequest(words: line, for: definition, level: level) { _, _ in 0 }
+        let request = try SearchRequest(
+            words: line, for: definition, featureVersion: featureVersion
+        ) { _, _ in 0 }
         expect(request.columns?.count, equals: 1)
     }
 

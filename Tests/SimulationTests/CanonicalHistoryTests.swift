@@ -76,10 +76,10 @@ import Testing
     }
 }
 
-@Suite struct DirectoryHistoryTests {
+@Suite struct MetadataHistoryTests {
     @Test("each epoch has one content, and no node goes back")
     func epochs() {
-        var history = DirectoryHistory(nodeCount: 2)
+        var history = MetadataHistory(nodeCount: 2)
         expectNil(history.observe(epoch: 1, hash: 5, node: 0))
         expectNil(history.observe(epoch: 1, hash: 5, node: 1))
         expectNil(history.observe(epoch: 3, hash: 6, node: 1))
@@ -90,7 +90,7 @@ import Testing
 
     @Test("a restarted node begins again from its disk")
     func restart() {
-        var history = DirectoryHistory(nodeCount: 1)
+        var history = MetadataHistory(nodeCount: 1)
         expectNil(history.observe(epoch: 4, hash: 5, node: 0))
         history.restart(node: 0)
         expectNil(history.observe(epoch: 2, hash: 6, node: 0))

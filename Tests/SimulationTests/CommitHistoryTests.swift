@@ -37,15 +37,15 @@ import Testing
         let members = (UInt64(1)...3).map { Member(replica: ReplicaID($0), node: NodeID($0)) }
         let (learner, lagging, leader) = (members[0], members[1], members[2])
         var history = CommitHistory()
-        history.appends(.directory, ownIndex: LogIndex(20), term: Term(2))
-        _ = history.commits(.directory, learner, through: LogIndex(26), term: Term(2))
-        _ = history.commits(.directory, lagging, through: LogIndex(25), term: Term(2))
+        history.appends(.metadata, ownIndex: LogIndex(20), term: Term(2))
+        _ = history.commits(.metadata, learner, through: LogIndex(26), term: Term(2))
+        _ = history.commits(.metadata, lagging, through: LogIndex(25), term: Term(2))
         history.allowRewrite()
-        expect(!history.holdsLostEntries(.directory, learner))
+        expect(!history.holdsLostEntries(.metadata, learner))
 
         // The new leader reaches the learner's commit index with another entry.
-        history.appends(.directory, ownIndex: LogIndex(26), term: Term(3))
-        _ = history.commits(.directory, leader, through: LogIndex(26), term: Term(3))
-        expect(members.filter { history.holdsLostEntries(.directory, $0) }, equals: [learner])
+        history.appends(.metadata, ownIndex: LogIndex(26), term: Term(3))
+        _ = history.commits(.metadata, leader, through: LogIndex(26), term: Term(3))
+        expect(members.filter { history.holdsLostEntries(.metadata, $0) }, equals: [learner])
     }
 }

@@ -11,7 +11,7 @@ import Workloads
         var plan = SimulationPlan(seed: 3_830_051, bug: nil)
         (plan.durability, plan.seedNodeCount, plan.partitionKinds) = (.periodic, 1, [.sharded])
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
-        Simulation.found(world)
+        Simulation.bootstrap(world)
         func send(_ operation: ShardedOperation, to partition: Int) throws -> HistoryEntry {
             let client = world.workload.client(of: partition, 0)
             world.attempt(.sharded(operation), partition: partition, client: client)

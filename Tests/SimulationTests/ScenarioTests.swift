@@ -42,7 +42,7 @@ import Workloads
     func scriptCommands() throws {
         let plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
-        Simulation.found(world)
+        Simulation.bootstrap(world)
         var drill = ScriptDrill(in: world, try require(world.drillClients))
         drill.run()
         expect(world.violations, equals: [])
@@ -55,7 +55,7 @@ import Workloads
         var generator = SeededGenerator(seed: 1)
         plan.nodeTimings[0] = NodeTiming(among: [2_000], &generator)
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
-        expect(world.homeSettings(0).cutOffMilliseconds, above: 8_000)
+        expect(world.controlPlaneSettings(0).cutOffMilliseconds, above: 8_000)
     }
 
     @Test("a slow disk's recovery brings back no stalls after the faults have ended")
@@ -78,14 +78,14 @@ import Workloads
         var plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
         (plan.durability, plan.nodeTimings) = (.sync, [])
         let world = World(plan: plan, bug: nil, isJudged: true, traceCapacity: 100)
-        Simulation.found(world)
+        Simulation.bootstrap(world)
         try require(world.wait(until: { world.isWhole && world.mayLose }, "no cluster"))
         let id = try require(world.nodes[0].lastID)
         world.nodes[0].oldDisks = world.nodes[0].disks
         if isPeerDownSinceCopy { world.crash(2) }
         // Nodes 0 and 1 commit entries that the copy lacks, and tell each other their uptime.
         for _ in 0..<8 {
-            world.writeToDirectory()
+            world.writeToMetadata()
             world.run(until: world.now + .seconds(1))
         }
         try require(world.mayLose)

@@ -50,7 +50,7 @@ import Testing
             let plain = SimulationPlan(seed: 9, bug: nil)
             expect(plan.description, equals: plain.description)
             let faults =
-                (bug.raftFault == nil ? 0 : 1) + (bug.journalFault == nil ? 0 : 1)
+                (bug.raftFault == nil ? 0 : 1) + (bug.walFault == nil ? 0 : 1)
                 + (bug.nodeFault == nil ? 0 : 1)
             expect(faults, equals: (bug == .leaseOfStoppedMachine ? 0 : 1), "\(bug)")
         }
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test("a bug of the short way makes another history than a run without that way")
-    func shortWay() {
+    func fastPath() {
         let seeds = (UInt64(1)...48).filter { !SimulationPlan(seed: $0, bug: nil).compactsRuns }
         let found = seeds.first { seed in
             Simulation.run(seed: seed, bug: .runWakesNobody).digest

@@ -13,7 +13,7 @@ struct SmallStreamServer {
         var time: UInt64
     }
 
-    private struct Waiter {
+    private struct BlockedClient {
         /// Its place in the history.
         var place: Int
         var deadline: UInt64
@@ -21,7 +21,7 @@ struct SmallStreamServer {
 
     private var streams: [[Reply]]
     private var group: (last: EntryID, pending: [Pending])?
-    private var waiters: [Waiter] = []
+    private var blockedClients: [BlockedClient] = []
     private(set) var history: [HistoryEntry] = []
     private var generator: SeededGenerator
     /// How many replies of a hundred are lost.
@@ -34,7 +34,7 @@ struct SmallStreamServer {
     }
 
     func isWaiting(_ client: Int) -> Bool {
-        waiters.contains { history[$0.place].client == client }
+        blockedClients.contains { history[$0.place].client == client }
     }
 
     /// Does a client's request at a time between its sending and its reply.
@@ -47,26 +47,29 @@ struct SmallStreamServer {
                 invoked: now - generator.time(in: 0...(.milliseconds(3)))))
         let reply = reply(to: operation, now)
         if reply == .null, let milliseconds = operation.waitMilliseconds {
-            waiters.append(Waiter(place: place, deadline: now + .milliseconds(milliseconds)))
+            blockedClients.append(
+                BlockedClient(place: place, deadline: now + .milliseconds(milliseconds)))
             return
         }
         answer(place, reply, now)
         guard case .add = operation else { return }
-        for waiter in waiters {
-            guard case .stream(let waiting) = history[waiter.place].operation else { continue }
+        for blockedClient in blockedClients {
+            guard case .stream(let waiting) = history[blockedClient.place].operation else {
+                continue
+            }
             let reply = self.reply(to: waiting, now)
             guard reply != .null else { continue }
-            waiters.removeAll { $0.place == waiter.place }
-            answer(waiter.place, reply, now)
+            blockedClients.removeAll { $0.place == blockedClient.place }
+            answer(blockedClient.place, reply, now)
         }
     }
 
     /// Answers null to those whose time is over.
     mutating func endWaits(now: UInt64) {
-        for waiter in waiters where waiter.deadline <= now {
-            answer(waiter.place, .null, waiter.deadline)
+        for blockedClient in blockedClients where blockedClient.deadline <= now {
+            answer(blockedClient.place, .null, blockedClient.deadline)
         }
-        waiters.removeAll { $0.deadline <= now }
+        blockedClients.removeAll { $0.deadline <= now }
     }
 
     private mutating func answer(_ place: Int, _ reply: Reply, _ now: UInt64) {

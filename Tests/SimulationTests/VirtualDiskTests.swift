@@ -254,7 +254,7 @@ import Testing
         expect(disk.queueCount, equals: 0)
     }
 
-    // MARK: Damage
+    // MARK: Corruption
 
     private func lose(_ disk: inout VirtualDisk, _ names: String...) -> LostWrite? {
         disk.loseWrite(in: names)

@@ -78,7 +78,7 @@ private struct AnsweredWorkload {
 struct HistoryArchiveTests {
     @Test("histories are the same whether parts of them are taken out of memory or not")
     func parts() throws {
-        let archive = try HistoryArchive(folder: "/tmp")
+        let archive = try HistoryArchive(directory: "/tmp")
         var (whole, other) = (AnsweredWorkload(), AnsweredWorkload())
         for number in 1...4_000 {
             whole.step()

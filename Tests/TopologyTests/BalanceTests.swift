@@ -12,7 +12,7 @@ import Topology
         var cluster = GrowingCluster(3)
         for _ in 0..<count { cluster.add() }
         let moveCount = cluster.settle()
-        let counts = cluster.copyCounts
+        let counts = cluster.replicaCounts
         expect((counts.max() ?? 0) - (counts.min() ?? 0), atMost: 1, "\(counts)")
         // A node beside several replica sets may take a replica that has moved already.
         let needed = counts.dropFirst(3).reduce(0, +)
@@ -24,8 +24,8 @@ import Topology
         var cluster = GrowingCluster(100, shardCount: 1024)
         cluster.add()
         let moveCount = cluster.settle()
-        expect(cluster.copyCounts.allSatisfy { abs(Double($0) * 101 / 3072 - 1) < 0.1 })
-        expect(moveCount, equals: cluster.copyCounts.last)
+        expect(cluster.replicaCounts.allSatisfy { abs(Double($0) * 101 / 3072 - 1) < 0.1 })
+        expect(moveCount, equals: cluster.replicaCounts.last)
     }
 
     @Test("sends a node one copy at a time, and has each leader send one")
@@ -62,8 +62,8 @@ import Topology
             if minute > 0 { laterCount += count }
         }
         expect(laterCount, atMost: 3)
-        let held = cluster.directory.nodes.keys.map { node in
-            cluster.directory.shards.values.filter { $0.replica(on: node) != nil }
+        let held = cluster.metadata.nodes.keys.map { node in
+            cluster.metadata.shards.values.filter { $0.replica(on: node) != nil }
                 .reduce(0) { $0 + sizes[Int($1.id.rawValue) - 1] }
         }
         expect((held.max() ?? 0) * held.count * 100, below: held.reduce(0, +) * 130, "\(held)")
@@ -83,18 +83,18 @@ import Topology
         cluster.add(NodeLabels(weight: 0))
         cluster.settle()
         expect(
-            zip(cluster.copyCounts, [24, 24, 24, 48, 48, 0]).allSatisfy { abs($0 - $1) <= 1 },
-            "\(cluster.copyCounts)")
+            zip(cluster.replicaCounts, [24, 24, 24, 48, 48, 0]).allSatisfy { abs($0 - $1) <= 1 },
+            "\(cluster.replicaCounts)")
 
         var small = GrowingCluster(3)
         small.add(NodeLabels(weight: 0))
         expect(small.settle(), equals: 0)
         small.facts.nodes[Self.node(2)]?.presence = .lost
         small.settle()
-        expect(small.copyCounts, equals: [16, 0, 16, 16])
+        expect(small.replicaCounts, equals: [16, 0, 16, 16])
         small.facts.nodes[Self.node(2)]?.presence = .fit
         small.settle()
-        expect(small.copyCounts, equals: [16, 16, 16, 0])
+        expect(small.replicaCounts, equals: [16, 16, 16, 0])
     }
 
     @Test(
@@ -107,7 +107,7 @@ import Topology
         for _ in 0..<4 {
             cluster.add(labels())
             cluster.settle()
-            let present = Set(cluster.directory.nodes.values.map(\.labels.zone)).count
+            let present = Set(cluster.metadata.nodes.values.map(\.labels.zone)).count
             expect(
                 cluster.zoneCounts.allSatisfy { $0 == min(3, present) }, "\(cluster.zoneCounts)")
         }
@@ -117,17 +117,18 @@ import Topology
     func absence() {
         var cluster = GrowingCluster(4)
         let new = cluster.add()
-        cluster.facts.nodes[Self.node(1)]?.presence = .away
-        expect(cluster.plan.moves.isEmpty && cluster.plan.obstacles[new] == .away(Self.node(1)))
+        cluster.facts.nodes[Self.node(1)]?.presence = .unreachable
+        expect(
+            cluster.plan.moves.isEmpty && cluster.plan.obstacles[new] == .unreachable(Self.node(1)))
         cluster.facts.nodes[Self.node(1)]?.presence = .lost
         cluster.facts.isBalancing = false
         expect(cluster.settle(), equals: 0)
         cluster.facts.isBalancing = true
         cluster.settle()
-        expect(cluster.copyCounts, equals: [0, 12, 12, 12, 12])
+        expect(cluster.replicaCounts, equals: [0, 12, 12, 12, 12])
         cluster.facts.nodes[Self.node(1)]?.presence = .fit
         cluster.settle()
-        expect(cluster.copyCounts[0], equals: 9)
+        expect(cluster.replicaCounts[0], equals: 9)
     }
 
     @Test("of two copies that must move, takes the one first that is lost")
@@ -143,7 +144,7 @@ import Topology
     func rest() {
         var cluster = GrowingCluster(3)
         cluster.add()
-        cluster.facts.resting = cluster.directory.shards.values.flatMap(\.replicas).map(\.replica)
+        cluster.facts.resting = cluster.metadata.shards.values.flatMap(\.replicas).map(\.replica)
         expect(cluster.settle(), equals: 0)
         cluster.apply(.leaveNode(Self.node(1), successor: nil))
         expect(cluster.settle(), equals: 16)
@@ -213,20 +214,20 @@ import Topology
     @Test("gives up a copy that is stuck, and keeps the old one")
     func stuck() throws {
         var cluster = GrowingCluster(3)
-        let before = cluster.directory.shards
+        let before = cluster.metadata.shards
         let new = cluster.add()
         expect(cluster.begin().count == 1 && cluster.plan.cancelled.isEmpty)
-        cluster.facts.nodes[new] = BalanceFacts.Node(.away, isStuck: true)
+        cluster.facts.nodes[new] = BalanceFacts.Node(.unreachable, isStuck: true)
         let (shard, coming) = try require(cluster.plan.cancelled.first)
         expect(cluster.apply(.cancelMove(shard, coming: coming.replica)), equals: .applied)
-        expect(cluster.directory.shards, equals: before)
+        expect(cluster.metadata.shards, equals: before)
     }
 
     @Test("repairs a shard that has done a move which the directory has taken back")
     func takenBack() throws {
         var cluster = GrowingCluster(3, shardCount: 1)
         let (other, free) = (cluster.add(), cluster.add())
-        let shard = try require(cluster.directory.shards.values.first)
+        let shard = try require(cluster.metadata.shards.values.first)
         var facts = cluster.facts
         facts.nodes[shard.replicas[0].node]?.presence = .lost
         facts.shards[shard.id] = BalanceFacts.Shard(
@@ -234,11 +235,11 @@ import Topology
             configuration: Configuration(
                 voters: shard.replicas.dropFirst() + [Member(replica: ReplicaID(99), node: other)]),
             lagging: [shard.replicas[0].node])
-        expect(Balance.plan(cluster.directory, facts).starting.map(\.to), equals: [free])
+        expect(Balance.plan(cluster.metadata, facts).starting.map(\.to), equals: [free])
     }
 
     @Test("gives a cluster of one founder three copies once it has three nodes, and never two")
-    func lackingCopies() {
+    func lackingReplicas() {
         var cluster = GrowingCluster(1)
         cluster.add()
         expect(cluster.settle(), equals: 0)
@@ -247,7 +248,7 @@ import Topology
         expect(cluster.settle(), equals: 0)
         cluster.facts.nodes[third]?.presence = .fit
         cluster.settle()
-        expect(cluster.copyCounts, equals: [16, 16, 16])
+        expect(cluster.replicaCounts, equals: [16, 16, 16])
     }
 
     @Test("gives a successor what it lacks, and other nodes the rest, also while balancing is off")
@@ -259,24 +260,24 @@ import Topology
         expect(cluster.apply(.replaceNode(Self.node(2), by: new)), differsFrom: .applied)
         expect(cluster.apply(.leaveNode(Self.node(2), successor: new)), equals: .applied)
         cluster.settle()
-        expect(cluster.copyCounts, equals: [16, 0, 16, 16])
+        expect(cluster.replicaCounts, equals: [16, 0, 16, 16])
     }
 
     @Test("plans only replacements below its level")
-    func level() {
-        var directory = Samples.formed(3)
-        _ = directory.apply(.registerNode(Self.node(4), Samples.addresses(4)))
+    func featureVersion() {
+        var metadata = Samples.formed(3)
+        _ = metadata.apply(.registerNode(Self.node(4), Samples.addresses(4)))
         var facts = BalanceFacts()
-        for node in directory.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
-        for shard in directory.shards.values {
+        for node in metadata.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
+        for shard in metadata.shards.values {
             facts.shards[shard.id] = BalanceFacts.Shard(
                 leader: shard.preferredLeader, byteCount: 0,
                 configuration: shard.initialConfiguration)
         }
-        expect(Balance.plan(directory, facts).moves.isEmpty)
-        _ = directory.apply(.replaceNode(Self.node(1), by: Self.node(4)))
+        expect(Balance.plan(metadata, facts).moves.isEmpty)
+        _ = metadata.apply(.replaceNode(Self.node(1), by: Self.node(4)))
         expect(
-            Balance.plan(directory, facts).starting.map(\.reason),
+            Balance.plan(metadata, facts).starting.map(\.reason),
             equals: [.replacement, .replacement])
     }
 }

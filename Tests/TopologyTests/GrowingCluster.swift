@@ -3,9 +3,9 @@ import Primitives
 import Testing
 import Topology
 
-/// A directory whose moves are done as soon as ``Balance`` has begun them. Nodes are named by numbers from 1.
+/// Metadata whose moves are done as soon as ``Balance`` has begun them. Nodes are named by numbers from 1.
 struct GrowingCluster {
-    private(set) var directory: DirectoryState
+    private(set) var metadata: ClusterMetadata
     var facts = BalanceFacts()
     /// By shard number; the others are empty.
     var byteCounts: [UInt32: Int] = [:]
@@ -15,13 +15,16 @@ struct GrowingCluster {
 
     init(
         _ count: Int, shardCount: Int = 16, labels: [NodeLabels] = [],
-        level: UInt16 = ApplyLevel.newest
+        featureVersion: UInt16 = FeatureVersion.newest
     ) {
-        directory = Samples.formed(count, shardCount: shardCount)
+        metadata = Samples.formed(count, shardCount: shardCount)
         apply(
-            .setLevels(directory.nodes.keys.map { NodeLevel(node: $0, level: level) }))
-        for node in directory.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
-        for (node, labels) in zip(directory.nodes.keys, labels) {
+            .setFeatureVersions(
+                metadata.nodes.keys.map {
+                    NodeFeatureVersion(node: $0, featureVersion: featureVersion)
+                }))
+        for node in metadata.nodes.keys { facts.nodes[node] = BalanceFacts.Node(.fit) }
+        for (node, labels) in zip(metadata.nodes.keys, labels) {
             apply(.describeNode(node, labels))
         }
     }
@@ -29,13 +32,13 @@ struct GrowingCluster {
     static func node(_ number: Int) -> NodeID { NodeID(UInt64(number)) }
 
     @discardableResult
-    mutating func apply(_ command: DirectoryCommand) -> DirectoryOutcome {
-        directory.apply(command.encode())
+    mutating func apply(_ command: MetadataCommand) -> MetadataOutcome {
+        metadata.apply(command.encode())
     }
 
     @discardableResult
     mutating func add(_ labels: NodeLabels = NodeLabels(), roomByteCount: Int = .max) -> NodeID {
-        let number = directory.nodes.count + directory.removedNodes.count + 1
+        let number = metadata.nodes.count + metadata.removedNodes.count + 1
         apply(.registerNode(Self.node(number), Samples.addresses(number)))
         apply(.describeNode(Self.node(number), labels))
         facts.nodes[Self.node(number)] = BalanceFacts.Node(.fit, roomByteCount: roomByteCount)
@@ -44,9 +47,9 @@ struct GrowingCluster {
 
     var plan: BalancePlan {
         var facts = facts
-        for shard in directory.shards.values {
+        for shard in metadata.shards.values {
             let sound = shard.replicas.map(\.node).filter {
-                ![.away, .lost].contains(facts.nodes[$0]?.presence)
+                ![.unreachable, .lost].contains(facts.nodes[$0]?.presence)
             }
             guard sound.count * 2 > shard.replicas.count else { continue }
             facts.shards[shard.id] = BalanceFacts.Shard(
@@ -57,7 +60,7 @@ struct GrowingCluster {
             facts.shards[shard.id]?.halves = halves[shard.id.rawValue]
             facts.shards[shard.id]?.isHot = hotShards.contains(shard.id.rawValue)
         }
-        return Balance.plan(directory, facts)
+        return Balance.plan(metadata, facts)
     }
 
     /// Begins what can begin.
@@ -69,7 +72,7 @@ struct GrowingCluster {
     }
 
     mutating func confirm() {
-        for shard in directory.shards.values where shard.isMoving {
+        for shard in metadata.shards.values where shard.isMoving {
             apply(.confirmReplicas(shard.id, shard.target.map(\.replica)))
         }
     }
@@ -79,7 +82,7 @@ struct GrowingCluster {
         while case let splits = plan.splits, !splits.isEmpty {
             expect(plan.starting.isEmpty)
             for split in splits { expect(apply(split.command), equals: .applied) }
-            for split in directory.splits.values { apply(.confirmSplit(child: split.child)) }
+            for split in metadata.splits.values { apply(.confirmSplit(child: split.child)) }
         }
     }
 
@@ -95,17 +98,17 @@ struct GrowingCluster {
     }
 
     /// Of each node, in their order.
-    var copyCounts: [Int] {
-        directory.nodes.keys.map { node in
-            directory.shards.values.count { $0.replica(on: node) != nil }
+    var replicaCounts: [Int] {
+        metadata.nodes.keys.map { node in
+            metadata.shards.values.count { $0.replica(on: node) != nil }
         }
     }
 
     /// Of each node, in their order.
     var hostedSlots: [Int] {
-        directory.nodes.keys.map { node in
-            directory.slotTable.ranges.filter {
-                directory.shards[$0.shard]?.replica(on: node) != nil
+        metadata.nodes.keys.map { node in
+            metadata.slotTable.ranges.filter {
+                metadata.shards[$0.shard]?.replica(on: node) != nil
             }
             .reduce(0) { $0 + $1.slots.count }
         }
@@ -113,8 +116,8 @@ struct GrowingCluster {
 
     /// Of each shard, in how many zones it lies.
     var zoneCounts: [Int] {
-        directory.shards.values.map {
-            Set($0.replicas.map { directory.nodes[$0.node]?.labels.zone }).count
+        metadata.shards.values.map {
+            Set($0.replicas.map { metadata.nodes[$0.node]?.labels.zone }).count
         }
     }
 }

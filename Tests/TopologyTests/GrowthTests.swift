@@ -22,16 +22,16 @@ import Topology
     }
 
     @Test("a successor isn't kept waiting by shards of which no copy is left")
-    func withoutCopy() throws {
+    func withoutReplica() throws {
         var cluster = GrowingCluster(4)
         let new = cluster.add()
-        for number in 1...3 { cluster.facts.nodes[Self.node(number)]?.presence = .away }
+        for number in 1...3 { cluster.facts.nodes[Self.node(number)]?.presence = .unreachable }
         cluster.apply(.leaveNode(Self.node(1), successor: new))
         let moves = cluster.plan.moves.filter { $0.reason == .replacement }
         expect(moves.count, equals: 8)
         expect(
             moves.allSatisfy {
-                cluster.directory.shards[$0.shard]?.replica(on: Self.node(4)) != nil
+                cluster.metadata.shards[$0.shard]?.replica(on: Self.node(4)) != nil
             })
     }
 
@@ -51,17 +51,17 @@ import Topology
     func cancelling() throws {
         var cluster = GrowingCluster(3, shardCount: 1)
         let new = cluster.add()
-        let before = try require(cluster.directory.shards.values.first)
+        let before = try require(cluster.metadata.shards.values.first)
         cluster.apply(
             .moveReplica(
                 before.id, leaving: before.replicas[0].replica, to: before.replicas[0].node))
         cluster.apply(.moveReplica(before.id, leaving: before.replicas[1].replica, to: new))
-        let coming = try require(cluster.directory.shards[before.id]?.coming)
+        let coming = try require(cluster.metadata.shards[before.id]?.coming)
         expect(
             cluster.apply(.cancelMove(before.id, coming: coming[0].replica)), differsFrom: .applied)
         expect(cluster.apply(.cancelMove(before.id, coming: coming[1].replica)), equals: .applied)
         expect(
-            cluster.directory.shards[before.id]?.target,
+            cluster.metadata.shards[before.id]?.target,
             equals: before.replicas.dropFirst() + [coming[0]]
         )
         expect(
@@ -80,15 +80,15 @@ import Topology
     @Test("format 5 is used only for labels and removals, and keeps them")
     func format() throws {
         var cluster = GrowingCluster(4)
-        expect(cluster.directory.encode()[0], equals: 4)
-        for command: DirectoryCommand in [
+        expect(cluster.metadata.encode()[0], equals: 4)
+        for command: MetadataCommand in [
             .leaveNode(Self.node(2), successor: nil),
             .describeNode(Self.node(3), NodeLabels(zone: "b", weight: 0)),
         ] {
             cluster.apply(command)
-            expect(cluster.directory.encode()[0], equals: 5)
+            expect(cluster.metadata.encode()[0], equals: 5)
             try expect(
-                DirectoryState(decoding: cluster.directory.encode()), equals: cluster.directory)
+                ClusterMetadata(decoding: cluster.metadata.encode()), equals: cluster.metadata)
         }
     }
 }
@@ -96,13 +96,13 @@ import Topology
 @Suite("Leaderships by requests") struct ShardLoadsTests {
     /// Hands leaderships over until none is to be.
     private static func settle(
-        _ leaders: inout SortedMap<GroupID, NodeID>, _ directory: DirectoryState,
+        _ leaders: inout SortedMap<GroupID, NodeID>, _ metadata: ClusterMetadata,
         _ loads: ShardLoads
     ) -> Int {
         var count = 0
         while count < 1000 {
             let moves = Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys,
+                metadata: metadata, leaders: leaders, aliveNodes: metadata.nodes.keys,
                 loads: loads, limit: 2)
             if moves.isEmpty { break }
             for move in moves { leaders[move.shard] = move.to }
@@ -111,26 +111,26 @@ import Topology
         return count
     }
 
-    private static func preferred(_ directory: DirectoryState) -> SortedMap<GroupID, NodeID> {
+    private static func preferred(_ metadata: ClusterMetadata) -> SortedMap<GroupID, NodeID> {
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values { leaders[shard.id] = shard.preferredLeader }
+        for shard in metadata.shards.values { leaders[shard.id] = shard.preferredLeader }
         return leaders
     }
 
     private static func measure(
-        _ loads: inout ShardLoads, _ directory: DirectoryState, rate: (GroupID) -> Int
+        _ loads: inout ShardLoads, _ metadata: ClusterMetadata, rate: (GroupID) -> Int
     ) {
-        for shard in directory.shards.keys { loads.add(requestCount: 600 * rate(shard), of: shard) }
-        loads.endPeriod(milliseconds: 600_000, widths: directory.shardWidths)
+        for shard in metadata.shards.keys { loads.add(requestCount: 600 * rate(shard), of: shard) }
+        loads.endPeriod(milliseconds: 600_000, widths: metadata.shardWidths)
     }
 
     @Test("three hot shards of one node end up on three")
     func hot() {
-        let directory = Samples.formed(3)
-        var (leaders, loads) = (Self.preferred(directory), ShardLoads())
+        let metadata = Samples.formed(3)
+        var (leaders, loads) = (Self.preferred(metadata), ShardLoads())
         let hot = Array(leaders.keys.filter { leaders[$0] == NodeID(1) }.prefix(3))
-        Self.measure(&loads, directory) { hot.contains($0) ? 50_000 : 100 }
-        expect(Self.settle(&leaders, directory, loads), below: 10)
+        Self.measure(&loads, metadata) { hot.contains($0) ? 50_000 : 100 }
+        expect(Self.settle(&leaders, metadata, loads), below: 10)
         expect(Set(hot.map { leaders[$0] }).count, equals: 3)
     }
 
@@ -138,14 +138,14 @@ import Topology
         "a load that is small, or even but for a third, moves nothing in a day", arguments: 0..<10)
     func calm(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
-        let directory = Samples.formed(9, shardCount: 27)
-        var (leaders, loads) = (Self.preferred(directory), ShardLoads())
+        let metadata = Samples.formed(9, shardCount: 27)
+        var (leaders, loads) = (Self.preferred(metadata), ShardLoads())
         for period in 0..<144 {
-            let level = [0, 2000, 90_000][period % 3]
-            Self.measure(&loads, directory) { _ in
-                level * (70 + generator.below(61)) / 100 + generator.below(300)
+            let featureVersion = [0, 2000, 90_000][period % 3]
+            Self.measure(&loads, metadata) { _ in
+                featureVersion * (70 + generator.below(61)) / 100 + generator.below(300)
             }
-            expect(Self.settle(&leaders, directory, loads), equals: 0)
+            expect(Self.settle(&leaders, metadata, loads), equals: 0)
         }
     }
 
@@ -154,20 +154,20 @@ import Topology
         var generator = SeededGenerator(seed: seed)
         let count = 3 + generator.below(7)
         let labels = (0..<count).map { _ in NodeLabels(weight: generator.below(4)) }
-        let directory = GrowingCluster(count, shardCount: 8 + generator.below(40), labels: labels)
-            .directory
-        var (leaders, loads) = (Self.preferred(directory), ShardLoads())
-        Self.measure(&loads, directory) { _ in 1 << generator.below(17) }
-        expect(Self.settle(&leaders, directory, loads), atMost: 2 * directory.shards.count)
+        let metadata = GrowingCluster(count, shardCount: 8 + generator.below(40), labels: labels)
+            .metadata
+        var (leaders, loads) = (Self.preferred(metadata), ShardLoads())
+        Self.measure(&loads, metadata) { _ in 1 << generator.below(17) }
+        expect(Self.settle(&leaders, metadata, loads), atMost: 2 * metadata.shards.count)
     }
 
     @Test("a node of double weight leads twice as many")
     func weights() {
-        let directory = GrowingCluster(3, labels: [NodeLabels(weight: 2)]).directory
-        var leaders = Self.preferred(directory)
-        _ = Self.settle(&leaders, directory, ShardLoads())
+        let metadata = GrowingCluster(3, labels: [NodeLabels(weight: 2)]).metadata
+        var leaders = Self.preferred(metadata)
+        _ = Self.settle(&leaders, metadata, ShardLoads())
         expect(
-            directory.nodes.keys.map { node in leaders.values.count { $0 == node } },
+            metadata.nodes.keys.map { node in leaders.values.count { $0 == node } },
             equals: [8, 4, 4])
     }
 }

@@ -56,21 +56,21 @@ import Testing
 
     @Test("the balancer moves a shard to its preferred leader, and evens out the others")
     func placement() throws {
-        let directory = Samples.formed(3)
+        let metadata = Samples.formed(3)
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values { leaders[shard.id] = shard.preferredLeader }
-        let node = try require(directory.nodes.keys.first { $0 != leaders[Self.shard] })
+        for shard in metadata.shards.values { leaders[shard.id] = shard.preferredLeader }
+        let node = try require(metadata.nodes.keys.first { $0 != leaders[Self.shard] })
         var policy = LeaderPolicy()
         policy.clientNodes[Self.shard] = node
         func moves(among alive: [NodeID]) -> [LeaderMove] {
             Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: alive, policy: policy,
+                metadata: metadata, leaders: leaders, aliveNodes: alive, policy: policy,
                 limit: 2)
         }
-        expect(moves(among: directory.nodes.keys.filter { $0 != node }).isEmpty)
-        for move in moves(among: directory.nodes.keys) { leaders[move.shard] = move.to }
-        expect(leaders[Self.shard] == node && moves(among: directory.nodes.keys).isEmpty)
-        let counts = directory.nodes.keys.map { node in leaders.values.count { $0 == node } }
+        expect(moves(among: metadata.nodes.keys.filter { $0 != node }).isEmpty)
+        for move in moves(among: metadata.nodes.keys) { leaders[move.shard] = move.to }
+        expect(leaders[Self.shard] == node && moves(among: metadata.nodes.keys).isEmpty)
+        let counts = metadata.nodes.keys.map { node in leaders.values.count { $0 == node } }
         expect(counts.sorted(), equals: [5, 5, 6])
     }
 }

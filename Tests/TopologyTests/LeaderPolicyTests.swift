@@ -5,8 +5,8 @@ import Topology
 
 /// Nodes 1, 2 and 3 are in zones a, b and c.
 @Suite("Leaders by zone and distance") struct LeaderPolicyTests {
-    private let directory = GrowingCluster(3, labels: ["a", "b", "c"].map { NodeLabels(zone: $0) })
-        .directory
+    private let metadata = GrowingCluster(3, labels: ["a", "b", "c"].map { NodeLabels(zone: $0) })
+        .metadata
 
     /// With round trips between nodes 1 and 2, 1 and 3, and 2 and 3.
     private func policy(_ trips: [Int?]) -> LeaderPolicy {
@@ -23,21 +23,21 @@ import Topology
     private func settle(_ policy: LeaderPolicy, without dead: NodeID? = nil) -> (
         [Int], LeaderPolicy.Reason?
     ) {
-        let alive = directory.nodes.keys.filter { $0 != dead }
+        let alive = metadata.nodes.keys.filter { $0 != dead }
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.keys {
+        for shard in metadata.shards.keys {
             leaders[shard] = alive[Int(shard.rawValue - 1) % alive.count]
         }
         var all: [LeaderMove] = []
         for _ in 0..<20 {
             let moves = Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: alive, policy: policy, limit: 2)
+                metadata: metadata, leaders: leaders, aliveNodes: alive, policy: policy, limit: 2)
             for move in moves { leaders[move.shard] = move.to }
             all += moves
         }
         expect(all.count, atMost: 16)
         return (
-            directory.nodes.keys.map { node in leaders.values.count { $0 == node } },
+            metadata.nodes.keys.map { node in leaders.values.count { $0 == node } },
             all.first?.reason
         )
     }

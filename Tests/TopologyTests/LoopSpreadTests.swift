@@ -14,27 +14,27 @@ import Topology
     }
 
     /// The shards that each node leads once leaderships rest.
-    private static func led(_ directory: DirectoryState, loopCount: Int) -> [[GroupID]] {
+    private static func led(_ metadata: ClusterMetadata, loopCount: Int) -> [[GroupID]] {
         var (leaders, loopCounts) = (SortedMap<GroupID, NodeID>(), SortedMap<NodeID, Int>())
-        for shard in directory.shards.values { leaders[shard.id] = shard.replicas[0].node }
-        for node in directory.nodes.keys { loopCounts[node] = loopCount }
+        for shard in metadata.shards.values { leaders[shard.id] = shard.replicas[0].node }
+        for node in metadata.nodes.keys { loopCounts[node] = loopCount }
         let hasEnded = (0..<300).contains { _ in
             let moves = Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys,
+                metadata: metadata, leaders: leaders, aliveNodes: metadata.nodes.keys,
                 loopCounts: loopCounts, limit: 8)
             for move in moves { leaders[move.shard] = move.to }
             return moves.isEmpty
         }
         expect(hasEnded)
-        return directory.nodes.keys.map { node in leaders.keys.filter { leaders[$0] == node } }
+        return metadata.nodes.keys.map { node in leaders.keys.filter { leaders[$0] == node } }
     }
 
     private static func check(_ cluster: GrowingCluster) {
-        let (directory, loopCount) = (cluster.directory, cluster.facts.loopCount)
-        let led = led(directory, loopCount: loopCount)
+        let (metadata, loopCount) = (cluster.metadata, cluster.facts.loopCount)
+        let led = led(metadata, loopCount: loopCount)
         let leadingLoops = led.map { Set($0.map { $0.loop(of: loopCount) }).count }
         expect(leadingLoops.allSatisfy { $0 == loopCount }, "\(leadingLoops)")
-        let slots = led.map { $0.flatMap(directory.slots(of:)).reduce(0) { $0 + $1.count } }
+        let slots = led.map { $0.flatMap(metadata.slots(of:)).reduce(0) { $0 + $1.count } }
         expect(Double((slots.max() ?? 0) * slots.count) / 16384, atMost: 1.2, "\(slots)")
         expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
     }
@@ -44,10 +44,10 @@ import Topology
         var cluster = GrowingCluster(3, labels: (0..<3).map(Self.zone))
         (cluster.facts.shardsPerNode, cluster.facts.loopCount) = (3, loopCount)
         for size in sizes {
-            for number in cluster.directory.nodes.count..<size { cluster.add(Self.zone(number)) }
+            for number in cluster.metadata.nodes.count..<size { cluster.add(Self.zone(number)) }
             Self.rest(&cluster)
             Self.check(cluster)
-            let sets = Set(cluster.directory.shards.values.map { $0.replicas.map(\.node).sorted() })
+            let sets = Set(cluster.metadata.shards.values.map { $0.replicas.map(\.node).sorted() })
             expect(sets.count, equals: size / 3)
         }
     }
@@ -68,7 +68,7 @@ import Topology
         cluster.byteCounts[1] = 100 << 30
         for number in 3..<9 { cluster.add(Self.zone(number)) }
         Self.rest(&cluster)
-        expect(cluster.copyCounts.count { $0 <= 8 }, equals: 3, "\(cluster.copyCounts)")
+        expect(cluster.replicaCounts.count { $0 <= 8 }, equals: 3, "\(cluster.replicaCounts)")
     }
 
     @Test(

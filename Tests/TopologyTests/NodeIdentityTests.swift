@@ -4,11 +4,11 @@ import Testing
 import Topology
 
 @Suite("The identity file") struct NodeIdentityTests {
-    private static let set = FoundingSet(
+    private static let set = BootstrapSet(
         name: "demo",
         seeds: [
-            FoundingSet.Seed(address: Address(host: "b", port: 2), node: NodeID(7)),
-            FoundingSet.Seed(address: Address(host: "a", port: 1), node: NodeID(3)),
+            BootstrapSet.Seed(address: Address(host: "b", port: 2), node: NodeID(7)),
+            BootstrapSet.Seed(address: Address(host: "a", port: 1), node: NodeID(3)),
         ])
 
     private static let files: [(NodeIdentity.Phase, String)] = [
@@ -22,7 +22,7 @@ import Topology
             .member(
                 Membership(
                     clusterID: ClusterID(9), replica: ReplicaID(2),
-                    founders: [Member(replica: ReplicaID(1), node: NodeID(3))])),
+                    initialMembers: [Member(replica: ReplicaID(1), node: NodeID(3))])),
             "4d4152544c455421010007000000000000000400000064656d6f0309000000000000000200000000"
                 + "000000010001000000000000000300000000000000000000008427df7b"
         ),
@@ -57,7 +57,7 @@ import Topology
     }
 
     @Test("is refused when a bit is wrong or bytes are missing", arguments: files)
-    func damage(phase: NodeIdentity.Phase, _: String) {
+    func corruption(phase: NodeIdentity.Phase, _: String) {
         let bytes = NodeIdentity(node: NodeID(7), clusterName: "demo", phase: phase).encode()
         for count in bytes.indices {
             #expect(throws: IdentityError.self) {
@@ -65,10 +65,10 @@ import Topology
             }
         }
         for bit in 0..<bytes.count * 8 {
-            var damaged = bytes
-            damaged[bit / 8] ^= 1 << (bit % 8)
+            var corrupt = bytes
+            corrupt[bit / 8] ^= 1 << (bit % 8)
             #expect(throws: IdentityError.self) {
-                try NodeIdentity(decoding: damaged, clusterName: "demo")
+                try NodeIdentity(decoding: corrupt, clusterName: "demo")
             }
         }
     }
@@ -90,14 +90,15 @@ import Topology
         }
     }
 
-    @Test("follows from the nodes of a founding set, not from their addresses") func foundingSet() {
-        let moved = FoundingSet(
+    @Test("follows from the nodes of a founding set, not from their addresses") func bootstrapSet()
+    {
+        let moved = BootstrapSet(
             name: "demo",
             seeds: Self.set.seeds.map {
-                FoundingSet.Seed(address: Address(host: "elsewhere", port: 5), node: $0.node)
+                BootstrapSet.Seed(address: Address(host: "elsewhere", port: 5), node: $0.node)
             })
         expect(moved.digest == Self.set.digest && moved.clusterID == Self.set.clusterID)
-        let renamed = FoundingSet(name: "other", seeds: Self.set.seeds)
+        let renamed = BootstrapSet(name: "other", seeds: Self.set.seeds)
         expect(renamed.digest != Self.set.digest && renamed.clusterID != Self.set.clusterID)
         expect(Self.set.membership(of: NodeID(7))?.replica, equals: ReplicaID(2))
         expectNil(Self.set.membership(of: NodeID(8)))

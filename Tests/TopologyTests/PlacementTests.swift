@@ -34,23 +34,23 @@ import Topology
     func balance(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let count = 3 + generator.below(7)
-        let directory = Samples.formed(count, shardCount: 16 + generator.below(32))
+        let metadata = Samples.formed(count, shardCount: 16 + generator.below(32))
         let dead = NodeID(UInt64(1 + generator.below(count)))
-        let alive = directory.nodes.keys.filter { $0 != dead || generator.chance(percent: 50) }
+        let alive = metadata.nodes.keys.filter { $0 != dead || generator.chance(percent: 50) }
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values {
+        for shard in metadata.shards.values {
             let candidates = shard.replicas.map(\.node).filter { alive.contains($0) }
             leaders[shard.id] = candidates[generator.below(candidates.count)]
         }
         var moveCount = 0
         while true {
             let moves = Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: alive, limit: 2)
+                metadata: metadata, leaders: leaders, aliveNodes: alive, limit: 2)
             guard !moves.isEmpty else { break }
             expect(moves.count, atMost: 2)
             for move in moves {
                 expect(leaders[move.shard] == move.from && alive.contains(move.to))
-                expect(directory.shards[move.shard]?.replica(on: move.to) != nil)
+                expect(metadata.shards[move.shard]?.replica(on: move.to) != nil)
                 leaders[move.shard] = move.to
             }
             moveCount += moves.count
@@ -58,7 +58,7 @@ import Topology
         }
         let loads = alive.map { node in leaders.values.count { $0 == node } }
         // A dead node's leaderships stay within its replica set.
-        let peers = directory.shards.values.filter { $0.replica(on: dead) != nil }.flatMap(
+        let peers = metadata.shards.values.filter { $0.replica(on: dead) != nil }.flatMap(
             \.replicas
         ).map(\.node)
         let (inside, outside) = (
@@ -70,35 +70,35 @@ import Topology
         } else if count % 3 == 0 {
             expect(spread(inside.map(\.1)) <= 1 && spread(outside.map(\.1)) <= 1, "\(loads)")
         }
-        expect(moveCount, atMost: directory.shards.count)
+        expect(moveCount, atMost: metadata.shards.count)
     }
 
     @Test("moves leaders to a node that is back, and only as many as it needs") func comeback() {
-        let directory = Samples.formed(3)
+        let metadata = Samples.formed(3)
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values {
+        for shard in metadata.shards.values {
             leaders[shard.id] = NodeID(1 + UInt64(shard.id.rawValue % 2))
         }
         let moves = Placement.leaderMoves(
-            directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys, limit: 100)
+            metadata: metadata, leaders: leaders, aliveNodes: metadata.nodes.keys, limit: 100)
         expect(moves.count == 5 && moves.allSatisfy { $0.to == NodeID(3) })
-        let wanted = moves.count { directory.shards[$0.shard]?.preferredLeader == NodeID(3) }
+        let wanted = moves.count { metadata.shards[$0.shard]?.preferredLeader == NodeID(3) }
         expect(wanted, atLeast: 4)
     }
 
     @Test("leaves a balanced cluster and unknown leaders alone") func stability() {
-        let directory = Samples.formed(3)
+        let metadata = Samples.formed(3)
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values { leaders[shard.id] = shard.preferredLeader }
+        for shard in metadata.shards.values { leaders[shard.id] = shard.preferredLeader }
         func moves(_ alive: [NodeID]) -> [LeaderMove] {
             Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: alive, limit: 100)
+                metadata: metadata, leaders: leaders, aliveNodes: alive, limit: 100)
         }
-        expect(moves(directory.nodes.keys).isEmpty)
-        expect(moves(Array(directory.nodes.keys.dropLast())).isEmpty)
+        expect(moves(metadata.nodes.keys).isEmpty)
+        expect(moves(Array(metadata.nodes.keys.dropLast())).isEmpty)
         expect(moves([]).isEmpty)
         leaders.removeAll()
-        expect(moves(directory.nodes.keys).isEmpty)
+        expect(moves(metadata.nodes.keys).isEmpty)
     }
 
     private func spread(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min() ?? 0) }

@@ -7,86 +7,86 @@ import Topology
     private static func node(_ number: Int) -> NodeID { NodeID(UInt64(number)) }
 
     /// Three nodes with shards, and a fourth without.
-    private static func withSpare() -> DirectoryState {
-        var directory = Samples.formed(3)
-        _ = directory.apply(.registerNode(node(4), Samples.addresses(4)))
-        return directory
+    private static func withSpare() -> ClusterMetadata {
+        var metadata = Samples.formed(3)
+        _ = metadata.apply(.registerNode(node(4), Samples.addresses(4)))
+        return metadata
     }
 
     @Test("a node's replicas move one after the other, and it is removed at the end")
     func wholeNode() throws {
-        var directory = Self.withSpare()
+        var metadata = Self.withSpare()
         let (old, new) = (Self.node(2), Self.node(4))
-        expect(directory.apply(.replaceNode(old, by: new)), equals: .applied)
-        expect(directory.apply(.replaceNode(old, by: new)), equals: .unchanged)
-        expect(directory.departures[old]?.successor, equals: new)
-        for shard in directory.shards.values {
+        expect(metadata.apply(.replaceNode(old, by: new)), equals: .applied)
+        expect(metadata.apply(.replaceNode(old, by: new)), equals: .unchanged)
+        expect(metadata.departures[old]?.successor, equals: new)
+        for shard in metadata.shards.values {
             let leaving = try require(shard.replica(on: old))
-            expect(directory.apply(.removeNode(old)), differsFrom: .applied)
+            expect(metadata.apply(.removeNode(old)), differsFrom: .applied)
             expect(
-                directory.apply(.moveReplica(shard.id, leaving: leaving, to: new)), equals: .applied
+                metadata.apply(.moveReplica(shard.id, leaving: leaving, to: new)), equals: .applied
             )
-            let moving = try require(directory.shards[shard.id])
+            let moving = try require(metadata.shards[shard.id])
             expect(moving.isMoving && moving.names(leaving) && moving.replicas == shard.replicas)
             expect(moving.target.map(\.node).sorted(), equals: [1, 3, 4].map(Self.node))
-            expect(moving.founders, equals: shard.founders)
+            expect(moving.initialMembers, equals: shard.initialMembers)
             try expect(require(moving.replica(on: new)), above: leaving)
             // A later plan is not confirmed by an older one's end.
             expect(
-                directory.apply(.confirmReplicas(shard.id, shard.replicas.map(\.replica))),
+                metadata.apply(.confirmReplicas(shard.id, shard.replicas.map(\.replica))),
                 differsFrom: .applied)
             let target = moving.target.map(\.replica)
-            expect(directory.apply(.confirmReplicas(shard.id, target)), equals: .applied)
-            expect(directory.apply(.confirmReplicas(shard.id, target)), equals: .unchanged)
-            let done = try require(directory.shards[shard.id])
+            expect(metadata.apply(.confirmReplicas(shard.id, target)), equals: .applied)
+            expect(metadata.apply(.confirmReplicas(shard.id, target)), equals: .unchanged)
+            let done = try require(metadata.shards[shard.id])
             expect(!done.isMoving && !done.names(leaving))
             expect(done.replica(on: done.preferredLeader) != nil)
         }
-        expect(directory.apply(.removeNode(old)), equals: .applied)
-        expect(directory.departures.isEmpty && directory.removedNodes == [old])
-        try expect(DirectoryState(decoding: directory.encode()), equals: directory)
+        expect(metadata.apply(.removeNode(old)), equals: .applied)
+        expect(metadata.departures.isEmpty && metadata.removedNodes == [old])
+        try expect(ClusterMetadata(decoding: metadata.encode()), equals: metadata)
     }
 
     @Test("a replica is made anew in its place under another id") func inPlace() throws {
-        var directory = Samples.formed(3)
-        let shard = try require(directory.shards.values.first)
+        var metadata = Samples.formed(3)
+        let shard = try require(metadata.shards.values.first)
         let lost = try require(shard.replica(on: Self.node(1)))
-        let before = directory.nextReplica
-        let move = DirectoryCommand.moveReplica(shard.id, leaving: lost, to: Self.node(1))
-        expect(directory.apply(move), equals: .applied)
-        expect(directory.shards[shard.id]?.replica(on: Self.node(1)), equals: ReplicaID(before))
+        let before = metadata.nextReplica
+        let move = MetadataCommand.moveReplica(shard.id, leaving: lost, to: Self.node(1))
+        expect(metadata.apply(move), equals: .applied)
+        expect(metadata.shards[shard.id]?.replica(on: Self.node(1)), equals: ReplicaID(before))
         // What has given up its place gives up no other.
-        expect(directory.apply(move), differsFrom: .applied)
-        let node = try require(directory.nodes[Self.node(3)])
-        let renewal = DirectoryCommand.replaceDirectoryReplica(
-            node.id, leaving: node.directoryReplica)
-        expect(directory.apply(renewal), equals: .applied)
-        expect(directory.nodes[node.id]?.directoryReplica, equals: ReplicaID(before + 1))
-        expect(directory.apply(renewal), differsFrom: .applied)
+        expect(metadata.apply(move), differsFrom: .applied)
+        let node = try require(metadata.nodes[Self.node(3)])
+        let renewal = MetadataCommand.replaceMetadataReplica(
+            node.id, leaving: node.metadataReplica)
+        expect(metadata.apply(renewal), equals: .applied)
+        expect(metadata.nodes[node.id]?.metadataReplica, equals: ReplicaID(before + 1))
+        expect(metadata.apply(renewal), differsFrom: .applied)
     }
 
     @Test("a plan can be changed while it is carried out") func retarget() throws {
-        var directory = Self.withSpare()
-        _ = directory.apply(.registerNode(Self.node(5), Samples.addresses(5)))
-        expect(directory.apply(.replaceNode(Self.node(2), by: Self.node(4))), equals: .applied)
-        let shard = try require(directory.shards.values.first)
+        var metadata = Self.withSpare()
+        _ = metadata.apply(.registerNode(Self.node(5), Samples.addresses(5)))
+        expect(metadata.apply(.replaceNode(Self.node(2), by: Self.node(4))), equals: .applied)
+        let shard = try require(metadata.shards.values.first)
         let old = try require(shard.replica(on: Self.node(2)))
-        _ = directory.apply(.moveReplica(shard.id, leaving: old, to: Self.node(4)))
-        let half = try require(directory.shards[shard.id]?.replica(on: Self.node(4)))
-        expect(directory.apply(.replaceNode(Self.node(2), by: Self.node(5))), equals: .applied)
+        _ = metadata.apply(.moveReplica(shard.id, leaving: old, to: Self.node(4)))
+        let half = try require(metadata.shards[shard.id]?.replica(on: Self.node(4)))
+        expect(metadata.apply(.replaceNode(Self.node(2), by: Self.node(5))), equals: .applied)
         expect(
-            directory.apply(.moveReplica(shard.id, leaving: half, to: Self.node(5))),
+            metadata.apply(.moveReplica(shard.id, leaving: half, to: Self.node(5))),
             equals: .applied)
-        let target = try require(directory.shards[shard.id]?.target)
+        let target = try require(metadata.shards[shard.id]?.target)
         expect(target.map(\.node).sorted(), equals: [1, 3, 5].map(Self.node))
-        expectNil(directory.shards[shard.id]?.replica(on: Self.node(4)))
+        expectNil(metadata.shards[shard.id]?.replica(on: Self.node(4)))
     }
 
     @Test(
         "what can't be is refused with the reason",
         arguments: [
             (
-                DirectoryCommand.replaceNode(node(2), by: node(9)),
+                MetadataCommand.replaceNode(node(2), by: node(9)),
                 "node 0000000000000009 is not registered"
             ),
             (.replaceNode(node(9), by: node(4)), "node 0000000000000009 is not registered"),
@@ -105,21 +105,21 @@ import Topology
                 "replica 999 of shard 1 is not a member"
             ),
         ])
-    func refusals(command: DirectoryCommand, reason: String) {
-        var directory = Self.withSpare()
-        let before = directory
-        expect(directory.apply(command), equals: .refused(reason))
-        expect(directory, equals: before)
+    func refusals(command: MetadataCommand, reason: String) {
+        var metadata = Self.withSpare()
+        let before = metadata
+        expect(metadata.apply(command), equals: .refused(reason))
+        expect(metadata, equals: before)
     }
 
     @Test("a node that leaves takes no other's place") func chains() {
-        var directory = Self.withSpare()
-        _ = directory.apply(.registerNode(Self.node(5), Samples.addresses(5)))
-        expect(directory.apply(.forgetNode(Self.node(4))), equals: .applied)
-        expect(directory.apply(.replaceNode(Self.node(2), by: Self.node(4))), differsFrom: .applied)
-        expect(directory.apply(.replaceNode(Self.node(2), by: Self.node(5))), equals: .applied)
-        expect(directory.apply(.forgetNode(Self.node(5))), differsFrom: .applied)
-        expect(directory.apply(.forgetNode(Self.node(2))), differsFrom: .applied)
-        expect(directory.apply(.removeNode(Self.node(4))), equals: .applied)
+        var metadata = Self.withSpare()
+        _ = metadata.apply(.registerNode(Self.node(5), Samples.addresses(5)))
+        expect(metadata.apply(.forgetNode(Self.node(4))), equals: .applied)
+        expect(metadata.apply(.replaceNode(Self.node(2), by: Self.node(4))), differsFrom: .applied)
+        expect(metadata.apply(.replaceNode(Self.node(2), by: Self.node(5))), equals: .applied)
+        expect(metadata.apply(.forgetNode(Self.node(5))), differsFrom: .applied)
+        expect(metadata.apply(.forgetNode(Self.node(2))), differsFrom: .applied)
+        expect(metadata.apply(.removeNode(Self.node(4))), equals: .applied)
     }
 }

@@ -6,12 +6,13 @@ import Topology
 @Suite("Replicas gather on few sets of nodes") struct ReplicaSetTests {
     private static func zone(_ number: Int) -> NodeLabels { NodeLabels(zone: "z\(number % 3)") }
 
-    private static func grown(to sizes: [Int], level: UInt16 = ApplyLevel.newest) -> GrowingCluster
+    private static func grown(to sizes: [Int], featureVersion: UInt16 = FeatureVersion.newest)
+        -> GrowingCluster
     {
-        var cluster = GrowingCluster(3, labels: (0..<3).map(zone), level: level)
+        var cluster = GrowingCluster(3, labels: (0..<3).map(zone), featureVersion: featureVersion)
         cluster.facts.shardsPerNode = 3
         for size in sizes {
-            for number in cluster.directory.nodes.count..<size { cluster.add(zone(number)) }
+            for number in cluster.metadata.nodes.count..<size { cluster.add(zone(number)) }
             for _ in 0..<2 {
                 cluster.split()
                 cluster.settle()
@@ -21,13 +22,13 @@ import Topology
     }
 
     /// The percentage of pairs of nodes in different zones whose failure stops a shard.
-    private static func fatalPercent(_ directory: DirectoryState) -> Int {
-        let nodes = directory.nodes.values
+    private static func fatalPercent(_ metadata: ClusterMetadata) -> Int {
+        let nodes = metadata.nodes.values
         let pairs = nodes.flatMap { one in nodes.map { (one, $0) } }.filter {
             $0.labels.zone < $1.labels.zone
         }
         let fatal = pairs.count { one, other in
-            directory.shards.values.contains {
+            metadata.shards.values.contains {
                 $0.replica(on: one.id) != nil && $0.replica(on: other.id) != nil
             }
         }
@@ -35,17 +36,17 @@ import Topology
     }
 
     /// The slots that the busiest node leads once leaderships rest, relative to the mean.
-    private static func busiestShare(_ directory: DirectoryState) -> Double {
+    private static func busiestShare(_ metadata: ClusterMetadata) -> Double {
         var leaders = SortedMap<GroupID, NodeID>()
-        for shard in directory.shards.values { leaders[shard.id] = shard.replicas[0].node }
+        for shard in metadata.shards.values { leaders[shard.id] = shard.replicas[0].node }
         for _ in 0..<100 {
             let moves = Placement.leaderMoves(
-                directory: directory, leaders: leaders, aliveNodes: directory.nodes.keys, limit: 6)
+                metadata: metadata, leaders: leaders, aliveNodes: metadata.nodes.keys, limit: 6)
             if moves.isEmpty { break }
             for move in moves { leaders[move.shard] = move.to }
         }
-        let led = directory.nodes.keys.map { node in
-            directory.slotTable.ranges.filter { leaders[$0.shard] == node }.reduce(0) {
+        let led = metadata.nodes.keys.map { node in
+            metadata.slotTable.ranges.filter { leaders[$0.shard] == node }.reduce(0) {
                 $0 + $1.slots.count
             }
         }
@@ -56,41 +57,43 @@ import Topology
         "growth ends in disjoint sets, whose leaders share the slots",
         arguments: [[9], [9, 24], [24], Array(4...24)])
     func growth(sizes: [Int]) {
-        let directory = Self.grown(to: sizes).directory
-        let sets = Set(directory.shards.values.map { $0.replicas.map(\.node).sorted() })
-        expect(sets.count, equals: directory.nodes.count / 3)
-        expect(Self.busiestShare(directory), atMost: 1.2)
+        let metadata = Self.grown(to: sizes).metadata
+        let sets = Set(metadata.shards.values.map { $0.replicas.map(\.node).sorted() })
+        expect(sets.count, equals: metadata.nodes.count / 3)
+        expect(Self.busiestShare(metadata), atMost: 1.2)
     }
 
     @Test("spare nodes of a zone keep double failures rarely fatal", arguments: [23, 25, 26])
     func unevenZones(size: Int) {
-        expect(Self.fatalPercent(Self.grown(to: [9, size]).directory), atMost: 30)
+        expect(Self.fatalPercent(Self.grown(to: [9, size]).metadata), atMost: 30)
     }
 
     @Test("a scattered cluster regroups after its upgrade, and never loses a zone") func upgrade() {
-        var cluster = Self.grown(to: [9, 24], level: ApplyLevel.proximity - 1)
-        expect(Self.fatalPercent(cluster.directory), above: 50)
+        var cluster = Self.grown(to: [9, 24], featureVersion: FeatureVersion.proximity - 1)
+        expect(Self.fatalPercent(cluster.metadata), above: 50)
         cluster.apply(
-            .setLevels(
-                cluster.directory.nodes.keys.map { NodeLevel(node: $0, level: ApplyLevel.newest) }))
+            .setFeatureVersions(
+                cluster.metadata.nodes.keys.map {
+                    NodeFeatureVersion(node: $0, featureVersion: FeatureVersion.newest)
+                }))
         let before = cluster.moves.count
         while cluster.moves.count < before + 216, !cluster.begin().isEmpty {
             cluster.confirm()
             expect(cluster.zoneCounts.allSatisfy { $0 == 3 })
         }
-        expect(cluster.plan.moves.isEmpty && Self.fatalPercent(cluster.directory) == 12)
+        expect(cluster.plan.moves.isEmpty && Self.fatalPercent(cluster.metadata) == 12)
     }
 
     @Test("a lost node's set comes back with the next node of its zone") func loss() {
         var cluster = Self.grown(to: [24])
         cluster.facts.shardsPerNode = 0
-        let held = cluster.copyCounts[4]
+        let held = cluster.replicaCounts[4]
         cluster.facts.nodes[GrowingCluster.node(5)]?.presence = .lost
-        expect(cluster.settle() <= 2 * held && cluster.copyCounts[4] == 0)
+        expect(cluster.settle() <= 2 * held && cluster.replicaCounts[4] == 0)
         cluster.add(Self.zone(4))
         expect(cluster.settle(), atMost: 3 * held)
         expect(
-            Set(cluster.directory.shards.values.map { $0.replicas.map(\.node).sorted() }).count,
+            Set(cluster.metadata.shards.values.map { $0.replicas.map(\.node).sorted() }).count,
             equals: 8
         )
     }
@@ -107,7 +110,7 @@ import Topology
         }
         let shardCount = 4 + generator.below(40)
         var cluster = GrowingCluster(3, shardCount: shardCount)
-        for node in cluster.directory.nodes.keys {
+        for node in cluster.metadata.nodes.keys {
             cluster.apply(.describeNode(node, NodeLabels(zone: labels().zone)))
         }
         for shard in 1...shardCount where seed % 2 == 0 {

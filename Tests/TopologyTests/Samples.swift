@@ -10,33 +10,33 @@ enum Samples {
             plain: Address(host: host, port: 6379), admin: Address(host: host, port: 7080))
     }
 
-    static func founding(_ count: Int) -> ClusterFounding {
-        ClusterFounding(
+    static func bootstrap(_ count: Int) -> ClusterBootstrap {
+        ClusterBootstrap(
             clusterID: ClusterID(0xC1), name: "demo", hashSecret: 0x5EC2E7, replicationFactor: 3,
-            founders: (1...count).map {
+            initialMembers: (1...count).map {
                 Member(replica: ReplicaID(UInt64($0)), node: NodeID(UInt64($0)))
             })
     }
 
-    /// A directory whose cluster has nodes 1…`count`, all founders.
-    static func registered(_ count: Int) -> DirectoryState {
-        var directory = DirectoryState()
-        _ = directory.apply(.createCluster(founding(count)))
+    /// Metadata whose cluster has nodes 1…`count`, all initial members.
+    static func registered(_ count: Int) -> ClusterMetadata {
+        var metadata = ClusterMetadata()
+        _ = metadata.apply(.createCluster(bootstrap(count)))
         for number in 1...count {
-            _ = directory.apply(.registerNode(NodeID(UInt64(number)), addresses(number)))
+            _ = metadata.apply(.registerNode(NodeID(UInt64(number)), addresses(number)))
         }
-        return directory
+        return metadata
     }
 
     /// The same with its first shards.
     static func formed(_ count: Int, shardCount: Int = 16, replicationFactor: Int = 3)
-        -> DirectoryState
+        -> ClusterMetadata
     {
-        var directory = registered(count)
+        var metadata = registered(count)
         let plans = Placement.initialShards(
-            on: directory.nodes.keys, shardCount: shardCount, replicationFactor: replicationFactor)
-        _ = directory.apply(.createShards(plans))
-        return directory
+            on: metadata.nodes.keys, shardCount: shardCount, replicationFactor: replicationFactor)
+        _ = metadata.apply(.createShards(plans))
+        return metadata
     }
 }
 
@@ -44,7 +44,7 @@ extension Samples {
     /// A change of a parameter, which node 1 asks for.
     static func setting(
         _ name: String, _ value: String, process: UInt64 = 9, number: UInt64, node: UInt64 = 1
-    ) -> DirectoryCommand {
+    ) -> MetadataCommand {
         .setParameters(
             ParameterChange(
                 node: NodeID(node), mark: ParameterChangeMark(process: process, number: number),

@@ -11,16 +11,16 @@ import Topology
         var cluster = GrowingCluster(3, shardCount: 2)
         expect(cluster.apply(.confirmSplit(child: Self.child)), differsFrom: .applied)
         expect(cluster.apply(.splitShard(Self.first, at: SlotID(100))), equals: .applied)
-        expect(cluster.directory.shard(of: SlotID(100)), equals: Self.first)
+        expect(cluster.metadata.shard(of: SlotID(100)), equals: Self.first)
         expect(cluster.apply(.confirmSplit(child: Self.child)), equals: .applied)
         expect(cluster.apply(.confirmSplit(child: Self.child)), equals: .unchanged)
-        let directory = cluster.directory
-        expect(directory.slots(of: Self.first), equals: [0...99])
-        expect(directory.slots(of: Self.child), equals: [100...8191])
-        expect(directory.foundingSlots(of: Self.first), equals: [0...8191])
-        expect(directory.slotEpoch(of: SlotID(100)), equals: directory.epoch)
+        let metadata = cluster.metadata
+        expect(metadata.slots(of: Self.first), equals: [0...99])
+        expect(metadata.slots(of: Self.child), equals: [100...8191])
+        expect(metadata.bootstrapSlots(of: Self.first), equals: [0...8191])
+        expect(metadata.slotEpoch(of: SlotID(100)), equals: metadata.epoch)
         let (old, new) = (
-            try require(directory.shards[Self.first]), try require(directory.shards[Self.child])
+            try require(metadata.shards[Self.first]), try require(metadata.shards[Self.child])
         )
         expect(new.replicas.map(\.node), equals: old.replicas.map(\.node))
         expect(!new.replicas.contains { old.names($0.replica) })
@@ -32,12 +32,12 @@ import Topology
         var cluster = GrowingCluster(3, shardCount: 3)
         for (shard, slot): (UInt32, UInt16) in [(2, 8000), (10002, 9000), (2, 7000)] {
             expect(cluster.apply(.splitShard(GroupID(shard), at: SlotID(slot))), equals: .applied)
-            for split in cluster.directory.splits.values {
+            for split in cluster.metadata.splits.values {
                 cluster.apply(.confirmSplit(child: split.child))
             }
         }
         expect(
-            cluster.directory.shards.keys.map(\.rawValue), equals: [1, 2, 3, 10002, 20002, 30002])
+            cluster.metadata.shards.keys.map(\.rawValue), equals: [1, 2, 3, 10002, 20002, 30002])
         for count in 1...64 { expect(GroupID(30002).loop(of: count), equals: 2 % count) }
     }
 
@@ -54,9 +54,9 @@ import Topology
             cluster.apply(.splitShard(Self.first, at: SlotID(50))),
             equals: .refused("shard 1 is being split"))
         for (shard, outcome) in [
-            (1, DirectoryOutcome.refused("shard 1 is being split")), (2, .applied),
+            (1, MetadataOutcome.refused("shard 1 is being split")), (2, .applied),
         ] {
-            let record = try require(cluster.directory.shards[GroupID(UInt32(shard))])
+            let record = try require(cluster.metadata.shards[GroupID(UInt32(shard))])
             expect(
                 cluster.apply(
                     .moveReplica(record.id, leaving: record.replicas[0].replica, to: spare)),
@@ -69,16 +69,16 @@ import Topology
     func format() throws {
         var cluster = GrowingCluster(3, shardCount: 2)
         cluster.apply(.splitShard(Self.first, at: SlotID(100)))
-        let bytes = cluster.directory.encode()
-        expect(try bytes[0] == 6 && DirectoryState(decoding: bytes) == cluster.directory)
+        let bytes = cluster.metadata.encode()
+        expect(try bytes[0] == 6 && ClusterMetadata(decoding: bytes) == cluster.metadata)
         for count in bytes.indices {
             #expect(throws: DecodingFailure.self) {
-                try DirectoryState(decoding: Array(bytes[..<count]))
+                try ClusterMetadata(decoding: Array(bytes[..<count]))
             }
         }
         cluster.apply(.confirmSplit(child: Self.child))
-        expect(cluster.directory.encode()[0], equals: 4)
-        try expect(DirectoryState(decoding: cluster.directory.encode()), equals: cluster.directory)
+        expect(cluster.metadata.encode()[0], equals: 4)
+        try expect(ClusterMetadata(decoding: cluster.metadata.encode()), equals: cluster.metadata)
     }
 
     @Test(
@@ -92,8 +92,8 @@ import Topology
             cluster.split()
             cluster.settle()
         }
-        expect(cluster.directory.shards.count, equals: shardCount)
-        let widths = cluster.directory.slotTable.ranges.map(\.slots.count)
+        expect(cluster.metadata.shards.count, equals: shardCount)
+        let widths = cluster.metadata.slotTable.ranges.map(\.slots.count)
         try expect(require(widths.max()), atMost: 2 * require(widths.min()))
         expect(cluster.hostedSlots.allSatisfy { abs(Double($0 * nodeCount) / 49152 - 1) < 0.15 })
     }
@@ -103,10 +103,10 @@ import Topology
     )
     func calm() {
         func splits(
-            _ count: Int, level: UInt16 = ApplyLevel.splits,
+            _ count: Int, featureVersion: UInt16 = FeatureVersion.splits,
             _ change: (inout GrowingCluster) -> Void = { _ in }
         ) -> Int {
-            var cluster = GrowingCluster(3, shardCount: 1, level: level)
+            var cluster = GrowingCluster(3, shardCount: 1, featureVersion: featureVersion)
             cluster.facts.shardsPerNode = 3
             for _ in 3..<count { cluster.add() }
             change(&cluster)
@@ -114,7 +114,7 @@ import Topology
         }
         expect(splits(4), equals: 1)
         expect(splits(3), equals: 0)
-        expect(splits(4, level: ApplyLevel.growth), equals: 0)
+        expect(splits(4, featureVersion: FeatureVersion.growth), equals: 0)
         expect(splits(4) { $0.facts.isBalancing = false }, equals: 0)
         expect(splits(5) { $0.facts.nodes[GrowingCluster.node(2)]?.presence = .unfit }, equals: 0)
         expect(splits(4) { $0.facts.nodes[GrowingCluster.node(4)]?.presence = .new }, equals: 0)
@@ -132,7 +132,7 @@ import Topology
     }
 
     @Test("a large or a hot shard splits once for a report")
-    func wishes() {
+    func requests() {
         var cluster = GrowingCluster(3, shardCount: 4)
         cluster.halves[1] = ShardHalves(middle: SlotID(2048), areLarge: true, areBusy: false)
         cluster.halves[2] = ShardHalves(middle: SlotID(6144), areLarge: false, areBusy: true)
@@ -142,7 +142,7 @@ import Topology
         cluster.hotShards = [2, 3]
         expect(cluster.plan.splits.map(\.reason), equals: [.heat])
         cluster.split()
-        expect(cluster.directory.shards.keys.map(\.rawValue), equals: [1, 2, 3, 4, 10001, 10002])
+        expect(cluster.metadata.shards.keys.map(\.rawValue), equals: [1, 2, 3, 4, 10001, 10002])
     }
 
     @Test("a shard is hot if it has many requests, and too many for an even spread")

@@ -6,7 +6,7 @@ import Topology
 @Suite("Clusters that one list of seeds leads to") struct StandingTests {
     @Test("all refuse clients when each was founded by a server alone, until one is left")
     func apart() throws {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 1)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 1)
         world.foundApart()
         world.run(milliseconds: 2000)
         expect(world.clusters.count, equals: 3)
@@ -34,7 +34,7 @@ import Topology
     @Test(
         "yield to the one that several servers founded together, which says which folder to empty")
     func joint() throws {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 2)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 2)
         world.run(milliseconds: 4000)
         let seeds = world.machines[2].seeds
         world.wipe(2, downMilliseconds: 0)
@@ -68,7 +68,7 @@ import Topology
 
     @Test("yield to the one that has most of the list, if each was founded by a server alone")
     func majority() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 3, maxStartMilliseconds: 1)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 3, maxStartMilliseconds: 1)
         let seeds = world.machines[0].seeds
         for index in [0, 2] { world.list([], at: index) }
         world.adjust(1) { $0.startsAt = 2000 }
@@ -86,7 +86,7 @@ import Topology
     }
 
     @Test("are told apart by a server that is only named by another's list") func visitor() throws {
-        var world = FoundingWorld(seedCount: 1, extraCount: 1, seed: 4)
+        var world = BootstrapWorld(seedCount: 1, extraCount: 1, seed: 4)
         world.foundApart()
         world.run(milliseconds: 3000)
         expect(world.standing(0) == .serves && world.standing(1) == .yields)
@@ -95,7 +95,7 @@ import Topology
     }
 
     @Test("yield to one that several founded and whose list names them") func named() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 7)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 7)
         world.run(milliseconds: 4000)
         world.wipe(2, downMilliseconds: 0)
         world.list([world.machines[2].address], at: 2)
@@ -104,9 +104,9 @@ import Topology
         expect(world.obstacle(2)?.text.contains("machine0:17000 has "), equals: true)
     }
 
-    /// A cluster that the first machine founded alone, and the next two joined; the fourth one isn't started.
-    private static func grown(seed: UInt64) -> FoundingWorld {
-        var world = FoundingWorld(seedCount: 1, extraCount: 3, seed: seed, maxStartMilliseconds: 1)
+    /// A cluster that the first machine bootstrapped alone, and the next two joined; the fourth one isn't started.
+    private static func grown(seed: UInt64) -> BootstrapWorld {
+        var world = BootstrapWorld(seedCount: 1, extraCount: 3, seed: seed, maxStartMilliseconds: 1)
         world.list([], at: 0)
         world.adjust(3) { $0.startsAt = 3_600_000 }
         world.run(milliseconds: 12_000)
@@ -115,7 +115,7 @@ import Topology
     }
 
     @Test("yield to one that has grown, if a server is still alone at its only seed's address")
-    func emptiedFounder() throws {
+    func emptiedInitialMember() throws {
         var world = Self.grown(seed: 10)
         let cluster = world.members[1]?.clusterID
         world.wipe(0, downMilliseconds: 0)
@@ -136,7 +136,7 @@ import Topology
     @Test(
         "aren't bootstrapped by an emptied first node that members have contacted",
         arguments: [false, true])
-    func probedFounder(isOwnSeed: Bool) {
+    func probedInitialMember(isOwnSeed: Bool) {
         var world = Self.grown(seed: 14)
         world.wipe(0, downMilliseconds: 0)
         world.adjust(0) {
@@ -153,7 +153,7 @@ import Topology
 
     @Test("are bootstrapped after a short probe if no member turns up", arguments: [1, 3])
     func probedSeeds(count: Int) {
-        var world = FoundingWorld(
+        var world = BootstrapWorld(
             seedCount: count, extraCount: 1, seed: 15, maxStartMilliseconds: 1)
         for index in 0...count { world.adjust(index) { $0.mayHaveLostData = true } }
         world.run(milliseconds: 2000)
@@ -163,7 +163,7 @@ import Topology
         expect(world.machines[0].problems.isEmpty && world.violations.isEmpty)
     }
 
-    @Test("yield to one that has grown and shrunk again") func movedFounder() {
+    @Test("yield to one that has grown and shrunk again") func movedInitialMember() {
         var world = Self.grown(seed: 11)
         for index in [0, 2] { world.remove(index) }
         world.adjust(0) { $0.startsAt = 0 }
@@ -201,7 +201,7 @@ import Topology
 
     @Test("aren't known at once: until the seeds have answered, or could have, clients wait")
     func unsure() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 5, maxStartMilliseconds: 1)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 5, maxStartMilliseconds: 1)
         let seeds = world.machines[0].seeds
         world.list([], at: 0)
         for index in 1...2 { world.adjust(index) { $0.startsAt = 60_000 } }
@@ -216,7 +216,7 @@ import Topology
 
     @Test("aren't looked for at the addresses of nodes that have left, but at further ones")
     func removedSeeds() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 8)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 8)
         world.run(milliseconds: 8000)
         for index in 1...2 { world.remove(index) }
         world.crash(0, downMilliseconds: 0)
@@ -233,7 +233,7 @@ import Topology
         "aren't waited for by one that several founded, if it has more than half of the list",
         arguments: [(2, Standing.serves), (3, .unsure)])
     func silentSeeds(count: Int, standing: Standing) {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 9)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 9)
         world.run(milliseconds: 8000)
         let silent = (0..<count).map { Address(host: "unknown\($0)", port: 17000) }
         world.list(world.machines[0].seeds + silent, at: 0)
@@ -243,21 +243,21 @@ import Topology
     }
 
     @Test("aren't founded by a server that waits to be told what it is") func untold() {
-        var world = FoundingWorld(seedCount: 1, extraCount: 0, seed: 6, maxStartMilliseconds: 1)
+        var world = BootstrapWorld(seedCount: 1, extraCount: 0, seed: 6, maxStartMilliseconds: 1)
         world.adjust(0) {
             $0.seeds = []
-            $0.foundsAlone = false
+            $0.bootstrapsAlone = false
         }
         world.run(milliseconds: 3000)
         expect(world.clusters, equals: [])
         expect(world.obstacle(0)?.remedy?.contains("cluster.standalone = true"), equals: true)
         expect(world.machines[0].problems.count, equals: 1)
-        world.adjust(0) { $0.foundsAlone = true }
+        world.adjust(0) { $0.bootstrapsAlone = true }
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 1000)
         expect(world.clusters.count, equals: 1)
         // It has a cluster now, and needs no word any more.
-        world.adjust(0) { $0.foundsAlone = false }
+        world.adjust(0) { $0.bootstrapsAlone = false }
         world.crash(0, downMilliseconds: 0)
         world.run(milliseconds: 1000)
         expect(world.members[0] != nil && world.obstacle(0) == nil)
@@ -268,8 +268,8 @@ import Topology
     private static let remedy =
         "both advertise machine0:17000: correct advertise.host of one of them, and restart it"
 
-    @Test("found nothing, and each says why") func founding() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 1)
+    @Test("found nothing, and each says why") func bootstrap() {
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 1)
         let copied = world.machines[0].address
         world.adjust(1) { $0.claimedAddress = copied }
         world.run(milliseconds: 10_000)
@@ -285,7 +285,7 @@ import Topology
     }
 
     @Test("are named in a cluster that there is already; the wrong one isn't ready") func member() {
-        var world = FoundingWorld(seedCount: 3, extraCount: 0, seed: 2)
+        var world = BootstrapWorld(seedCount: 3, extraCount: 0, seed: 2)
         world.run(milliseconds: 4000)
         let copied = world.machines[0].address
         world.adjust(1) { $0.claimedAddress = copied }

@@ -7,19 +7,19 @@ import Testing
 @Suite("Users in the directory") struct UserTests {
     private static let name = UserName(Array("app".utf8))
 
-    private func directory() -> DirectoryState {
-        var state = DirectoryState()
-        let founders = [1, 2].map { Member(replica: ReplicaID($0), node: NodeID($0)) }
+    private func metadata() -> ClusterMetadata {
+        var state = ClusterMetadata()
+        let initialMembers = [1, 2].map { Member(replica: ReplicaID($0), node: NodeID($0)) }
         _ = state.apply(
             .createCluster(
-                ClusterFounding(
+                ClusterBootstrap(
                     clusterID: ClusterID(1), name: "c", hashSecret: 1, replicationFactor: 2,
-                    founders: founders)))
-        for founder in founders {
-            let address = Address(host: "h", port: UInt16(founder.node.rawValue))
+                    initialMembers: initialMembers)))
+        for initialMember in initialMembers {
+            let address = Address(host: "h", port: UInt16(initialMember.node.rawValue))
             _ = state.apply(
                 .registerNode(
-                    founder.node,
+                    initialMember.node,
                     AdvertisedAddresses(
                         peer: address, cluster: address, plain: address, admin: address)))
         }
@@ -27,8 +27,8 @@ import Testing
     }
 
     private func change(
-        by node: UInt64, number: UInt64, from state: DirectoryState, to rules: [UInt8]?
-    ) -> DirectoryCommand {
+        by node: UInt64, number: UInt64, from state: ClusterMetadata, to rules: [UInt8]?
+    ) -> MetadataCommand {
         .changeUsers(
             UserChange(
                 node: NodeID(node), mark: ParameterChangeMark(process: 1, number: number),
@@ -38,7 +38,7 @@ import Testing
     @Test(
         "of two changes from the same state one is made, and the other once it is worked out again")
     func twoAtATime() {
-        let start = directory()
+        let start = metadata()
         var state = start
         expect(state.apply(change(by: 1, number: 1, from: start, to: [1])), equals: .applied)
         expect(state.apply(change(by: 2, number: 1, from: start, to: [2])), equals: .unchanged)
@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test("a user that is removed and made again is another one") func madeAgain() {
-        var state = directory()
+        var state = metadata()
         var epochs: [UInt64?] = []
         for (number, rules) in [[1], [2], nil, [2]].enumerated() as EnumeratedSequence<[[UInt8]?]> {
             _ = state.apply(
@@ -60,15 +60,15 @@ import Testing
     }
 
     @Test("only a directory with users has format 7, and it is read back") func format() throws {
-        var state = directory()
+        var state = metadata()
         expect(state.encode()[0], below: 7)
         _ = state.apply(change(by: 1, number: 1, from: state, to: [9]))
-        expect(state.encode()[0] == 7 && state.formatLevel == ApplyLevel.users)
-        try expect(DirectoryState(decoding: state.encode()), equals: state)
+        expect(state.encode()[0] == 7 && state.formatFeatureVersion == FeatureVersion.users)
+        try expect(ClusterMetadata(decoding: state.encode()), equals: state)
     }
 
     @Test("more than the limit is refused, and changes nothing") func limit() {
-        var state = directory()
+        var state = metadata()
         let before = state
         let outcome = state.apply(
             change(by: 1, number: 1, from: state, to: [UInt8](repeating: 1, count: 4 << 20)))

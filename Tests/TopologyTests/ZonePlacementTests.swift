@@ -100,22 +100,25 @@ import Topology
         let labels = Self.labels(
             String((0..<count).map { _ in names[generator.below(names.count)] }),
             weights: (0..<count).map { _ in seed % 2 == 0 ? 1 : generator.below(4) })
-        var directory = Samples.registered(count)
-        _ = directory.apply(
-            .setLevels(labels.keys.map { NodeLevel(node: $0, level: ApplyLevel.newest) }))
+        var metadata = Samples.registered(count)
+        _ = metadata.apply(
+            .setFeatureVersions(
+                labels.keys.map {
+                    NodeFeatureVersion(node: $0, featureVersion: FeatureVersion.newest)
+                }))
         var facts = BalanceFacts()
         for (node, label) in labels {
-            _ = directory.apply(.describeNode(node, label))
+            _ = metadata.apply(.describeNode(node, label))
             facts.nodes[node] = BalanceFacts.Node(.fit)
         }
         let plans = Self.plans(labels, shardCount: 1 + generator.below(40))
-        expect(directory.apply(.createShards(plans)), equals: .applied)
-        for shard in directory.shards.values {
+        expect(metadata.apply(.createShards(plans)), equals: .applied)
+        for shard in metadata.shards.values {
             facts.shards[shard.id] = BalanceFacts.Shard(
                 leader: shard.preferredLeader, byteCount: 0,
                 configuration: shard.initialConfiguration)
         }
-        expect(Balance.plan(directory, facts).moves.isEmpty, "\(labels.values)")
+        expect(Balance.plan(metadata, facts).moves.isEmpty, "\(labels.values)")
     }
 
     @Test(

@@ -16,7 +16,7 @@ package protocol StatusSource: Sendable {
     /// Asks for a change of the cluster.
     ///
     /// - Returns: Why the request is refused; `nil` when it was sent on.
-    func request(_ wish: ClusterWish) async throws -> String?
+    func request(_ adminRequest: AdminRequest) async throws -> String?
     /// Starts observing key prefixes. Returns the reason if that is refused.
     func observePrefixes(seconds: Int) async throws -> String?
     var prefixes: PrefixProgress { get }
@@ -46,7 +46,7 @@ package struct DepartureRequest: Codable, Sendable {
     }
 
     /// `nil` when an id is malformed.
-    package var wish: ClusterWish? {
+    package var adminRequest: AdminRequest? {
         guard let node = NodeID(hexadecimal: node) else { return nil }
         guard let successor else { return .forget(node) }
         return NodeID(hexadecimal: successor).map { .replace(node, by: $0) }
@@ -66,7 +66,7 @@ package struct RemovalRequest: Codable, Sendable {
     }
 
     /// `nil` when the id is malformed.
-    package var wish: ClusterWish? {
+    package var adminRequest: AdminRequest? {
         NodeID(hexadecimal: node).map { cancel == true ? .keep($0) : .remove($0) }
     }
 }
@@ -83,7 +83,7 @@ package struct RecoveryRequest: Codable, Sendable {
     private static let mostNodes = 1_000
 
     /// `nil` when an id is malformed, or there are more than any cluster has.
-    package var wish: ClusterWish? {
+    package var adminRequest: AdminRequest? {
         let nodes = lost.prefix(Self.mostNodes).compactMap(NodeID.init(hexadecimal:))
         return nodes.count < lost.count ? nil : .recover(without: nodes)
     }
@@ -173,16 +173,16 @@ package struct AdminRoutes: Sendable {
             case "removals":
                 try names.check(request)
                 return try await change(
-                    request, RemovalRequest.self, \.wish,
+                    request, RemovalRequest.self, \.adminRequest,
                     expected: "{\"node\": ID, \"cancel\": false}")
             case "recoveries":
                 try names.check(request)
                 return try await change(
-                    request, RecoveryRequest.self, \.wish, expected: "{\"lost\": [ID, …]}")
+                    request, RecoveryRequest.self, \.adminRequest, expected: "{\"lost\": [ID, …]}")
             default:
                 try names.check(request)
                 return try await change(
-                    request, DepartureRequest.self, \.wish,
+                    request, DepartureRequest.self, \.adminRequest,
                     expected: "{\"node\": ID, \"successor\": ID}")
             }
         } catch let refusal as HTTPRefusal {
@@ -194,16 +194,17 @@ package struct AdminRoutes: Sendable {
 
     /// Has the cluster do what the body of a `POST` asks for.
     private func change<Body: Decodable>(
-        _ request: HTTPRequest, _ type: Body.Type, _ wish: (Body) -> ClusterWish?, expected: String
+        _ request: HTTPRequest, _ type: Body.Type, _ adminRequest: (Body) -> AdminRequest?,
+        expected: String
     ) async throws -> HTTPResponse {
         let body = try body(of: request, as: type)
-        guard let wish = body.flatMap(wish) else {
+        guard let adminRequest = body.flatMap(adminRequest) else {
             let hasIDs = expected.firstRange(of: "ID") != nil
             let error =
                 "expected \(expected)" + (hasIDs ? ", with ids of 16 hexadecimal digits" : "")
             return Self.json(AdminOutcome(error: error), .badRequest)
         }
-        let error = try await source.request(wish)
+        let error = try await source.request(adminRequest)
         return Self.json(AdminOutcome(error: error), error == nil ? .accepted : .conflict)
     }
 

@@ -57,12 +57,12 @@ package struct RecoveryStatusSource: StatusSource {
         guard let process = measureProcess(startedAt.wallMilliseconds)
         else { throw HTTPRefusal(.unavailable, "the node is not responding") }
         var node = NodeMeasures(
-            name: settings.nodeName, isReady: false, peers: [], process: process, folder: nil)
+            name: settings.nodeName, isReady: false, peers: [], process: process, directory: nil)
         node.progress = status.progress
         return MetricsText.page([], node, version: version)
     }
 
-    package func request(_ wish: ClusterWish) throws -> String? {
+    package func request(_ request: AdminRequest) throws -> String? {
         throw HTTPRefusal(.unavailable, "this node is \(status.progress.text)")
     }
 }

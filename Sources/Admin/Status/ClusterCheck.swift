@@ -73,10 +73,10 @@ package struct ClusterCheck {
         let moves = (report.moving?.copies ?? []).map {
             "shard \($0.shard) is being copied to \(report.shownName($0.to))"
         }
-        let directoryCodes: [String?] = [
+        let metadataCodes: [String?] = [
             ProblemCode.staleDataDirectory.rawValue, ProblemCode.copiedDataDirectory.rawValue,
         ]
-        let causes = (report.problems ?? []).filter { directoryCodes.contains($0.code) }.map(\.what)
+        let causes = (report.problems ?? []).filter { metadataCodes.contains($0.code) }.map(\.what)
         let voters = FaultTolerance(report).obstacles
         return [causes, report.missing, problems, emptyNodes, nodes, moves, voters].first {
             !$0.isEmpty

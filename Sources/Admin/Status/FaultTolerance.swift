@@ -44,7 +44,7 @@ struct FaultTolerance {
             } else if report.cluster.replicas < Self.leastVoterCount {
                 "cluster.replicas is \(report.cluster.replicas)"
             } else {
-                "adding replicas needs feature version \(ApplyLevel.growth)"
+                "adding replicas needs feature version \(FeatureVersion.growth)"
             }
         return "stopping a node can make \(StatusReport.list(fragile)) unavailable: \(cause)"
     }
@@ -60,7 +60,7 @@ struct FaultTolerance {
 
     /// False while the feature version that adds replicas awaits an upgrade, which the check must not block.
     private var canAddReplicas: Bool {
-        let needed = Int(ApplyLevel.growth)
+        let needed = Int(FeatureVersion.growth)
         return report.cluster.level ?? 0 >= needed
             || report.cluster.held != true && report.nodes.allSatisfy { $0.level ?? 0 >= needed }
     }

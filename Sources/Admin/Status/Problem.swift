@@ -120,7 +120,7 @@ extension StatusReport {
         let waiting = shards.filter {
             $0.leader == nil && $0.missingCount(in: self) <= 0 && !blocked.contains($0.id)
         }
-        var problems = blocked.isEmpty ? [] : [copyOutage(of: blocked)]
+        var problems = blocked.isEmpty ? [] : [replicaOutage(of: blocked)]
         if !cut.isEmpty {
             let absent = nodes.filter { node in
                 !node.isAlive && cut.contains { $0.hasVoter(node.id) }
@@ -165,7 +165,7 @@ extension StatusReport {
         return problems
     }
 
-    private func copyOutage(of blocked: [UInt32]) -> Problem {
+    private func replicaOutage(of blocked: [UInt32]) -> Problem {
         let absent = nodes.filter { node in
             !node.isAlive && shards.contains { blocked.contains($0.id) && $0.hasVoter(node.id) }
         }
@@ -212,7 +212,7 @@ extension StatusReport {
                 $0.hasVoter(lost.id) && $0.missingCount(in: self) == 0 && !blocked.contains($0.id)
             }
             guard hasReplica(lost.id) else {
-                // Its vote on the directory needs somebody to take it.
+                // Its vote on the metadata needs somebody to take it.
                 let canLeave =
                     lost.role != "voter"
                     || nodes.count { $0.id != lost.id && ($0.isAlive || $0.role == "voter") } > 2
@@ -259,10 +259,10 @@ extension StatusReport {
         if departure != nil {
             return "Wait: it is being removed, and its replicas are being rebuilt on other nodes."
         }
-        let copyCount = shards.map { $0.replicas.count { $0.role == "voter" } }.max() ?? 0
+        let replicaCount = shards.map { $0.replicas.count { $0.role == "voter" } }.max() ?? 0
         // A new node without data is meant to take its place.
         guard let seconds = lost.lostIn,
-            nodes.count(where: { $0.isAlive && hasReplica($0.id) }) >= copyCount
+            nodes.count(where: { $0.isAlive && hasReplica($0.id) }) >= replicaCount
         else { return nil }
         guard seconds > 0 else {
             return lost.obstacle == nil
@@ -388,7 +388,7 @@ extension StatusReport {
     }
 
     private var copyProblems: [Problem] {
-        let damaged = (quarantined ?? []).map { copy in
+        let corrupt = (quarantined ?? []).map { copy in
             Problem(
                 .replicaQuarantined, severity: .warning,
                 what:
@@ -410,7 +410,7 @@ extension StatusReport {
                     ?? "The lag grows until a snapshot is complete. If none is being sent, check its disk, CPU and network."
             )
         }
-        return damaged + late
+        return corrupt + late
     }
 
     private static let lagLimit: UInt64 = 10_000

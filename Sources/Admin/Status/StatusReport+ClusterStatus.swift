@@ -10,10 +10,10 @@ extension StatusReport {
             cluster: Cluster(
                 id: status.clusterID?.description, name: status.name, epoch: status.epoch,
                 formed: status.isFormed, obstacle: status.obstacle, remedy: status.remedy,
-                founders: status.founderCount, replicas: status.replicationFactor,
+                founders: status.initialMemberCount, replicas: status.replicationFactor,
                 database0: status.plainDatabaseZero.kindName, maxmemory: status.maxMemory,
-                level: Int(status.level), balance: status.isBalancing ? nil : false,
-                held: status.isLevelHeld ? true : nil,
+                level: Int(status.featureVersion), balance: status.isBalancing ? nil : false,
+                held: status.isFeatureVersionHeld ? true : nil,
                 sentinelMaster: status.sentinelMaster?.description,
                 lastBackup: status.lastBackupTime),
             warnings: status.warnings.map(\.text),
@@ -32,7 +32,7 @@ extension StatusReport {
                             limit: use.limitByteCount > 0 ? use.limitByteCount : nil,
                             obtainable: use.limitByteCount > 0 ? use.obtainableByteCount : nil)
                     }, recovery: node.activity?.recoveryWindow.map(Recovery.init),
-                    level: node.level.map { Int($0) },
+                    level: node.featureVersion.map { Int($0) },
                     zone: node.labels.zone.isEmpty ? nil : node.labels.zone,
                     weight: node.labels.weight == 1 ? nil : node.labels.weight,
                     lostIn: node.secondsUntilLost, obstacle: node.obstacle,
@@ -43,7 +43,7 @@ extension StatusReport {
                     certificateUntil: node.activity?.credentials?.certificateEnd,
                     progress: node.progress.map(Progress.init))
             },
-            directory: status.directory.map(Shard.init), shards: status.shards.map(Shard.init),
+            directory: status.metadata.map(Shard.init), shards: status.shards.map(Shard.init),
             quarantined: status.quarantines.isEmpty
                 ? nil
                 : status.quarantines.map {
@@ -180,6 +180,6 @@ extension StatusReport.Shard {
                     replica: replica.member.replica.rawValue,
                     role: replica.isVoter ? "voter" : "learner", match: replica.match?.rawValue,
                     lag: replica.lag, silent: replica.silentMilliseconds)
-            }, level: Int(shard.level), bytes: shard.byteCount)
+            }, level: Int(shard.featureVersion), bytes: shard.byteCount)
     }
 }

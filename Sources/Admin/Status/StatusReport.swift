@@ -4,10 +4,10 @@ import Primitives
 /// interface: only ever added to.
 package struct StatusReport: Codable, Equatable, Sendable {
     package struct Cluster: Codable, Equatable, Sendable {
-        /// Sixteen hexadecimal digits; absent until the cluster is founded.
+        /// Sixteen hexadecimal digits; absent until the cluster is bootstrapped.
         package var id: String?
         package var name: String
-        /// Raised by each change of the directory.
+        /// Raised by each change of the metadata.
         package var epoch: UInt64
         /// Whether the shards exist.
         package var formed: Bool
@@ -15,7 +15,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         package var obstacle: String?
         /// What to do about it; absent where ``obstacle`` says it.
         var remedy: String?
-        /// Nodes that founded it.
+        /// Nodes that bootstrapped it.
         package var founders: Int
         /// Replicas that each shard is meant to have.
         package var replicas: Int
@@ -24,7 +24,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         /// Bytes that the data of each node may take in memory by `CONFIG SET maxmemory`; absent where each goes by its
         /// limits.max-memory.
         var maxmemory: Int?
-        /// What all nodes understand, by number (docs/upgrades.md); absent from the first release, as are the other levels.
+        /// What all nodes understand, by number (docs/upgrades.md); absent from the first release, as are the other feature versions.
         package var level: Int?
         /// False where nothing moves by itself (cluster.balance); else absent.
         var balance: Bool?
@@ -54,7 +54,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         package var name: String?
         /// alive, suspect, dead, left or unknown, as gossip sees it.
         package var state: String
-        /// voter or learner of the directory, or joining.
+        /// voter or learner of the metadata group, or joining.
         package var role: String
         /// ok, full or hung.
         package var disk: String
@@ -67,7 +67,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         package var memory: Memory?
         /// Absent likewise, and without `journal.retention`.
         package var recovery: Recovery?
-        /// The highest level that its release and that of the answering node know; absent while that is unknown.
+        /// The highest feature version that its release and that of the answering node know; absent while that is unknown.
         package var level: Int?
         /// `node.zone` and `node.weight`; absent where they aren't set.
         package var zone: String?
@@ -112,7 +112,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         /// Microseconds within which half of the writes were confirmed, and 99 of 100; 0 without writes.
         var typical: Int
         package var long: Int
-        /// Bytes that are free on the disk of its data folder, and its size; absent until they are known.
+        /// Bytes that are free on the disk of its data directory, and its size; absent until they are known.
         package var free: Int?
         package var size: Int?
         /// Keys that reads found, keys that they didn't, and keys that were evicted; each a second.
@@ -144,7 +144,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
     }
 
     package struct Shard: Codable, Equatable, Sendable {
-        /// 0 is the directory.
+        /// 0 is the metadata group.
         package var id: UInt32
         /// First and last of each range.
         package var slots: [[Int]]
@@ -165,7 +165,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
     /// A replica that its node must not use, and that is copied again from the other nodes.
     package struct Quarantined: Codable, Equatable, Sendable {
         package var node: String
-        /// 0 is the directory.
+        /// 0 is the metadata group.
         package var shard: UInt32
         package var replica: UInt64
         /// What is wrong, with file and offset.
@@ -175,7 +175,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
     /// A replica that has stopped before an entry that crashed its process twice, or that its release can't read.
     package struct Halted: Codable, Equatable, Sendable {
         package var node: String
-        /// 0 is the directory.
+        /// 0 is the metadata group.
         package var shard: UInt32
         package var replica: UInt64
         /// The entry; absent where the node that answers doesn't know it.
@@ -186,7 +186,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
 
     /// A replica of the node that answers, which has not caught up with its leader.
     package struct Behind: Codable, Equatable, Sendable {
-        /// 0 is the directory.
+        /// 0 is the metadata group.
         package var shard: UInt32
         /// Entries that it lacks; absent until the leader has told.
         package var entries: UInt64?
@@ -228,7 +228,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         package var successor: String?
         /// Replicas of shards that it still has.
         package var replicas: Int
-        /// Whether `martlet cluster remove` empties it, and whether it still votes on the directory; else absent.
+        /// Whether `martlet cluster remove` empties it, and whether it still votes on the metadata; else absent.
         package var orderly: Bool?
         package var voter: Bool?
         /// What keeps its copies from moving; absent when nothing does.

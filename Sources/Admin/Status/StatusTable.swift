@@ -121,14 +121,14 @@ package struct StatusTable {
         let mayRise =
             !report.shards.isEmpty
             && report.nodes.allSatisfy { $0.level ?? 0 > cluster.level ?? .max }
-        let levelNote: String =
+        let featureVersionNote: String =
             cluster.held == true
             ? " (held: hold-level is on)" : mayRise ? " (advances unless hold-level is on)" : ""
         let layout: String? = cluster.database0 == "whole" ? "unsharded" : cluster.database0
         return "cluster \(cluster.name)\(id): \(counted(report.nodes.count, "node")), "
             + "\(counted(report.shards.count, "shard")) × \(counted(cluster.replicas, "replica")), epoch \(cluster.epoch)"
             + (cluster.level.map { ", feature version \($0)" } ?? "")
-            + levelNote
+            + featureVersionNote
             + (cluster.balance == false ? ", rebalancing is off" : "")
             + (layout.map { ", database 0 is \($0)" } ?? "")
             + "; answered by \(name(report.node))"

@@ -20,7 +20,7 @@ final class DecodedKey {
         do throws(DecodingFailure) {
             try decoder.decode(records, in: records.indices)
         } catch {
-            throw .damaged("no readable \(error.what) in key \(quoted(key: name))")
+            throw .corrupt("no readable \(error.what) in key \(quoted(key: name))")
         }
     }
 

@@ -56,7 +56,7 @@ package final class Follower {
     private let source: SourceAccess
     private let isSharded: Bool
     private let overwrites: Bool
-    private let folder: String
+    private let directory: String
     private let tell: (Event) -> Void
     private var sources: [Mirror.Source] = []
     private var lastTrouble: String?
@@ -69,16 +69,16 @@ package final class Follower {
     ///   - source: The old server, or any node of the old cluster.
     ///   - isSharded: As for ``Importer``; always so for a cluster.
     ///   - overwrites: Whether the cluster may have keys. Those that the old server lacks are removed.
-    ///   - folder: Where the old server's data is kept while it is read.
+    ///   - directory: Where the old server's data is kept while it is read.
     ///   - tell: Is told what happens.
     package init(
-        _ source: SourceAccess, isSharded: Bool, overwrites: Bool, folder: String,
+        _ source: SourceAccess, isSharded: Bool, overwrites: Bool, directory: String,
         tell: @escaping (Event) -> Void
     ) {
         self.source = source
         self.isSharded = isSharded
         self.overwrites = overwrites
-        self.folder = folder
+        self.directory = directory
         self.tell = tell
     }
 
@@ -106,7 +106,8 @@ package final class Follower {
         defer { for source in sources { source.link.use { $0.isEnded = true } } }
         for server in servers {
             sources.append(
-                Mirror.Source(server: server, link: try ReplicaLink(server.access, folder: folder)))
+                Mirror.Source(
+                    server: server, link: try ReplicaLink(server.access, directory: directory)))
         }
         return try explaining(
             "The import is not complete. Fix the cause, and run it again with --overwrite."
@@ -294,7 +295,7 @@ package final class Follower {
                 source.link.use { $0.needsFile = false }
                 var place = ReplicationPlace()
                 let file = try SourceConnection(source.server.access).replicate(
-                    from: &place, folder: folder
+                    from: &place, directory: directory
                 ) {
                     tell(.progress(.receiving(byteCount: $0)))
                 }

@@ -77,7 +77,7 @@ final class Mirror {
     ///   - remedy: For the keys that differ.
     ///   - willBegin: Is told what each file holds before anything is written.
     /// - Returns: What was found.
-    /// - Throws: If a file is damaged, or the cluster can't be asked or written to.
+    /// - Throws: If a file is corrupt, or the cluster can't be asked or written to.
     func compare(
         _ files: [(source: Source, file: ImportedFile)], remedy: Remedy,
         willBegin: (Source, ImportSummary) -> Void = { _, _ in }

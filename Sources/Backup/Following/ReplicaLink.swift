@@ -49,7 +49,7 @@ final class ReplicaLink: @unchecked Sendable {
     private let lock = Lock()
     private var state = State()
     private let access: SourceAccess
-    private let folder: String
+    private let directory: String
 
     // Of the link's thread alone.
     private var place = ReplicationPlace()
@@ -57,9 +57,9 @@ final class ReplicaLink: @unchecked Sendable {
     /// For questions about commands.
     private var side: SourceConnection?
 
-    init(_ access: SourceAccess, folder: String) throws(BackupFailure) {
+    init(_ access: SourceAccess, directory: String) throws(BackupFailure) {
         self.access = access
-        self.folder = folder
+        self.directory = directory
         do throws(SystemError) {
             try WorkerThread(name: "replica") { self.run() }.detach()
         } catch {
@@ -107,7 +107,7 @@ final class ReplicaLink: @unchecked Sendable {
 
     private func follow(_ connection: SourceConnection) throws(BackupFailure) {
         let before = place
-        let file = try connection.replicate(from: &place, folder: folder) { count in
+        let file = try connection.replicate(from: &place, directory: directory) { count in
             use { $0.receivedByteCount = count }
         }
         if file != nil { database = 0 }

@@ -21,12 +21,12 @@ extension SourceConnection {
     ///
     /// - Parameters:
     ///   - place: Becomes the place of the first command that will come.
-    ///   - folder: Where a file is kept. It has no name there.
+    ///   - directory: Where a file is kept. It has no name there.
     ///   - report: Is told how many bytes of a file have come.
     /// - Returns: All data of the server, where it can't go on from `place`.
     /// - Throws: If the server refuses or breaks off, or there is no room for the file.
     func replicate(
-        from place: inout ReplicationPlace, folder: String, report: (Int) -> Void
+        from place: inout ReplicationPlace, directory: String, report: (Int) -> Void
     ) throws(BackupFailure) -> ImportedFile? {
         // Valkey 9 breaks off at hash fields that expire, unless it is told a version. Redis refuses that.
         for request in ["REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0"] {
@@ -48,7 +48,7 @@ extension SourceConnection {
                 "\(address) does not support replication: it is a managed service, a proxy or not Redis. Import an RDB file of it instead"
             )
         }
-        let file = try receiveFile(in: folder, report: report)
+        let file = try receiveFile(in: directory, report: report)
         place = ReplicationPlace(id: String(parts[1]), offset: offset)
         return file
     }
@@ -70,7 +70,7 @@ extension SourceConnection {
     }
 
     /// A file comes behind its length, or between two equal marks.
-    private func receiveFile(in folder: String, report: (Int) -> Void) throws(BackupFailure)
+    private func receiveFile(in directory: String, report: (Int) -> Void) throws(BackupFailure)
         -> ImportedFile
     {
         let header = try line()
@@ -80,8 +80,8 @@ extension SourceConnection {
         else {
             throw .sourceLost("\(address) sent no RDB file: \(header)")
         }
-        let path = "\(folder)/martlet-import-\(UInt64.random(in: 0...UInt64.max))"
-        let file = try keeping(in: folder) { () throws(SystemError) in
+        let path = "\(directory)/martlet-import-\(UInt64.random(in: 0...UInt64.max))"
+        let file = try keeping(in: directory) { () throws(SystemError) in
             let file = try File(path, O_RDWR | O_CREAT | O_EXCL)
             try FileSystem.remove(path)
             return file
@@ -92,7 +92,7 @@ extension SourceConnection {
             let isLast = !mark.isEmpty && input[position...].suffix(mark.count).elementsEqual(mark)
             let count = min(total - byteCount, max(0, input.count - position - mark.count))
             let bytes = input
-            try keeping(in: folder) { () throws(SystemError) in
+            try keeping(in: directory) { () throws(SystemError) in
                 try file.write(bytes.span.extracting(position..<position + count), at: byteCount)
             }
             position += count + (isLast ? mark.count : 0)
@@ -105,13 +105,13 @@ extension SourceConnection {
     }
 
     private func keeping<Result: ~Copyable>(
-        in folder: String, _ body: () throws(SystemError) -> Result
+        in directory: String, _ body: () throws(SystemError) -> Result
     ) throws(BackupFailure) -> Result {
         do throws(SystemError) {
             return try body()
         } catch {
             throw .file(
-                "the data of \(address) can't be stored in \(folder): \(error.reason). Set TMPDIR to another directory"
+                "the data of \(address) can't be stored in \(directory): \(error.reason). Set TMPDIR to another directory"
             )
         }
     }

@@ -49,8 +49,8 @@ package final class ClusterHistory {
                     report(byteCount)
                 }
             }
-            let metadata = try GroupHistory(.directory, findings[.directory] ?? .init(), older: [])
-            groups[.directory] = metadata
+            let metadata = try GroupHistory(.metadata, findings[.metadata] ?? .init(), older: [])
+            groups[.metadata] = metadata
             try findShards(in: metadata)
             for group in plannedAt.keys.sorted() {
                 let history = try GroupHistory(
@@ -116,8 +116,8 @@ package final class ClusterHistory {
     }
 
     static func names(of groups: [GroupID]) -> String {
-        let shards = groups.filter { $0 != .directory }.map(\.description)
-        var parts = groups.contains(.directory) ? ["the cluster metadata"] : []
+        let shards = groups.filter { $0 != .metadata }.map(\.description)
+        var parts = groups.contains(.metadata) ? ["the cluster metadata"] : []
         if !shards.isEmpty {
             parts.append(
                 (shards.count == 1 ? "shard " : "shards ") + shards.joined(separator: ", "))
@@ -144,17 +144,17 @@ package final class ClusterHistory {
     @discardableResult
     static func metadata(
         _ history: GroupHistory, from base: GroupHistory.Base, through index: LogIndex,
-        visit: (DirectoryState, Int64) -> Void = { _, _ in }
-    ) throws -> DirectoryState {
-        var state = DirectoryState()
-        if case .snapshot(let snapshot, let journal) = base.source {
-            state = try history.read(snapshot, in: journal) { next in
+        visit: (ClusterMetadata, Int64) -> Void = { _, _ in }
+    ) throws -> ClusterMetadata {
+        var state = ClusterMetadata()
+        if case .snapshot(let snapshot, let wal) = base.source {
+            state = try history.read(snapshot, in: wal) { next in
                 var blocks = SnapshotBlocks(index: snapshot.index)
                 while case let bytes = try next(), !bytes.isEmpty { blocks.append(bytes[...]) }
                 guard let block = try blocks.next() else {
                     throw DecodingFailure(what: "end", offset: 0)
                 }
-                return try DirectoryState(decoding: Array(blocks.pending[block]))
+                return try ClusterMetadata(decoding: Array(blocks.pending[block]))
             }
         }
         visit(state, base.time)
@@ -195,22 +195,22 @@ package final class ClusterHistory {
         let prefix = "journal-"
         for name in try FileSystem.names(in: directory)
         where name.hasPrefix(prefix) && Int(name.dropFirst(prefix.count)) != nil {
-            let journal = StoredJournal(path: directory + "/" + name)
-            let scan = try journal.scan(report: report)
+            let wal = StoredWAL(path: directory + "/" + name)
+            let scan = try wal.scan(report: report)
             warnings += scan.corruptSegments.map {
-                "\(JournalFile.segment($0)) of \(journal.path) is corrupt or incomplete"
+                "\(WALFile.segment($0)) of \(wal.path) is corrupt or incomplete"
             }
             for log in scan.logs {
                 findings[log.group, default: .init()].logs.append(
-                    log.pages.map { CommittedLog.Page(journal: journal, page: $0) })
+                    log.pages.map { CommittedLog.Page(wal: wal, page: $0) })
             }
             for (group, snapshots) in scan.snapshots {
                 for (index, snapshot) in snapshots {
                     findings[group, default: .init()].snapshots[index] = snapshot
                 }
             }
-            for case .snapshot(let group, let index) in try journal.files() {
-                findings[group, default: .init()].files[index] = journal
+            for case .snapshot(let group, let index) in try wal.files() {
+                findings[group, default: .init()].files[index] = wal
             }
         }
     }

@@ -8,7 +8,7 @@ import ShardState
 /// replica, and whatever precedes a proven entry in the same log.
 struct CommittedLog {
     struct Page {
-        let journal: StoredJournal
+        let wal: StoredWAL
         var page: LogPage
     }
 
@@ -61,7 +61,7 @@ struct CommittedLog {
         for var item in pages[position(of: start.next)...position(of: end)] {
             item.page.first = max(item.page.first, start.next)
             item.page.last = min(item.page.last, end)
-            try body(try item.journal.entries(of: group, in: item.page))
+            try body(try item.wal.entries(of: group, in: item.page))
         }
     }
 
@@ -70,7 +70,7 @@ struct CommittedLog {
             return nil
         }
         (item.page.first, item.page.last) = (index, index)
-        return try item.journal.entries(of: group, in: item.page).first
+        return try item.wal.entries(of: group, in: item.page).first
     }
 
     /// The first grant for the script that waits in an entry.

@@ -9,14 +9,14 @@ final class GroupHistory {
         var logs: [[CommittedLog.Page]] = []
         var marks: [CommitMark] = []
         var snapshots: [LogIndex: SnapshotMetadata] = [:]
-        var files: [LogIndex: StoredJournal] = [:]
+        var files: [LogIndex: StoredWAL] = [:]
     }
 
     /// A state from which replay can start.
     struct Base {
         enum Source {
             case empty
-            case snapshot(SnapshotMetadata, StoredJournal)
+            case snapshot(SnapshotMetadata, StoredWAL)
             /// The parent's state at the same index.
             case split(GroupHistory)
         }
@@ -52,14 +52,14 @@ final class GroupHistory {
         } else if let first = try log.entry(at: LogIndex(1)) {
             bases.append(Base(index: .zero, time: clock.time(of: first), source: .empty))
         }
-        for (index, journal) in findings.files {
+        for (index, wal) in findings.files {
             guard let snapshot = findings.snapshots[index], !log.isReplaced(snapshot) else {
                 continue
             }
             bases.append(
                 Base(
                     index: index, time: clock.time(of: snapshot.stamp, in: snapshot.term),
-                    source: .snapshot(snapshot, journal)))
+                    source: .snapshot(snapshot, wal)))
         }
         bases.sort { $0.index < $1.index }
         try findPeriods(findings.marks)
@@ -79,10 +79,10 @@ final class GroupHistory {
 
     /// Lends `body` a function that returns a snapshot file's next bytes, and names the file if it is corrupt.
     func read<Result>(
-        _ snapshot: SnapshotMetadata, in journal: StoredJournal,
+        _ snapshot: SnapshotMetadata, in wal: StoredWAL,
         _ body: (() throws -> [UInt8]) throws -> Result
     ) throws -> Result {
-        let file = try journal.open(.snapshot(group, snapshot.index))
+        let file = try wal.open(.snapshot(group, snapshot.index))
         var offset = 0
         do {
             return try body {

@@ -25,17 +25,17 @@ package final class RecoveredBackup {
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> BackupProgress {
         let partial = path + ".partial"
-        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
         let backup = RecoveredBackup(try BackupOutput(path: partial), report: report)
         defer { try? FileSystem.remove(partial) }
         try recovering {
-            try backup.write(plan, version: version, spoolingIn: folder)
+            try backup.write(plan, version: version, spoolingIn: directory)
             try FileSystem.renameDurably(partial, to: path)
         }
         return backup.progress
     }
 
-    private func write(_ plan: RecoveryPlan, version: String, spoolingIn folder: String) throws {
+    private func write(_ plan: RecoveryPlan, version: String, spoolingIn directory: String) throws {
         let first = plan.cuts[0]
         let metadata = try ClusterHistory.metadata(
             first.history, from: first.history.base(of: first.index), through: first.index)
@@ -47,10 +47,10 @@ package final class RecoveredBackup {
                     clusterID: "\(metadata.clusterID)", time: plan.time,
                     parameters: metadata.backupParameters)))
         var cut = try CausalCut(
-            plan, home: metadata.shard(of: SpreadRules.homeSlot) ?? .directory,
+            plan, home: metadata.shard(of: SpreadRules.homeSlot) ?? .metadata,
             hasHadRules: metadata.spreadRules.version > 0)
         let start = writer
-        while try !writeShards(at: &cut, of: plan, in: metadata, spoolingIn: folder) {
+        while try !writeShards(at: &cut, of: plan, in: metadata, spoolingIn: directory) {
             (writer, progress) = (start, BackupProgress())
         }
         try write(.end(shardCount: progress.shardCount))
@@ -59,8 +59,8 @@ package final class RecoveredBackup {
 
     /// - Returns: `false` if the cut has moved.
     private func writeShards(
-        at cut: inout CausalCut, of plan: RecoveryPlan, in metadata: DirectoryState,
-        spoolingIn folder: String
+        at cut: inout CausalCut, of plan: RecoveryPlan, in metadata: ClusterMetadata,
+        spoolingIn directory: String
     ) throws -> Bool {
         var ownerCounts = [Int](repeating: 0, count: SlotID.count)
         var settlement: LoanSettlement?
@@ -78,7 +78,7 @@ package final class RecoveredBackup {
             for slot in replay.slots.joined() { ownerCounts[Int(slot)] += 1 }
             let time = max(plan.time, try history.log.entry(at: index)?.stamp ?? 0)
             let shard = BackupShard(group: history.group, index: index, time: time, byteCount: 0)
-            try write(replay, as: shard, spoolingIn: folder)
+            try write(replay, as: shard, spoolingIn: directory)
         }
         if let slot = ownerCounts.firstIndex(where: { $0 != 1 }) {
             throw BackupFailure.badHistory(
@@ -91,16 +91,16 @@ package final class RecoveredBackup {
 
     /// With `child`, the entry at `index` is its split, and the result is the child's first state.
     private func rebuild(
-        _ history: GroupHistory, through index: LogIndex, in metadata: DirectoryState,
+        _ history: GroupHistory, through index: LogIndex, in metadata: ClusterMetadata,
         child: GroupID? = nil
     ) throws -> ShardReplay {
         let base = history.base(of: child == nil ? index : index.previous)
         let replay: ShardReplay
         switch base.source {
         case .empty: replay = try ShardReplay(history.group, in: metadata)
-        case .snapshot(let snapshot, let journal):
+        case .snapshot(let snapshot, let wal):
             replay = try ShardReplay(history.group, in: metadata)
-            try history.read(snapshot, in: journal) { try replay.load(snapshot, read: $0) }
+            try history.read(snapshot, in: wal) { try replay.load(snapshot, read: $0) }
         case .split(let parent):
             replay = try rebuild(parent, through: base.index, in: metadata, child: history.group)
         }
@@ -112,11 +112,11 @@ package final class RecoveredBackup {
     }
 
     /// The snapshot is spooled because its size precedes it.
-    private func write(_ replay: ShardReplay, as shard: BackupShard, spoolingIn folder: String)
+    private func write(_ replay: ShardReplay, as shard: BackupShard, spoolingIn directory: String)
         throws
     {
         var shard = shard
-        let spool = try BackupOutput.temporaryFile(in: folder)
+        let spool = try BackupOutput.temporaryFile(in: directory)
         try replay.writeSnapshot { bytes in
             try spool.write(bytes, at: shard.byteCount)
             shard.byteCount += bytes.count

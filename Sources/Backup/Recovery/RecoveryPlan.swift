@@ -85,7 +85,7 @@ package struct RecoveryPlan {
     private func mayBeginAfterFlush(_ period: GroupHistory.Period, of history: GroupHistory) throws
         -> Bool
     {
-        guard history.group != .directory else { return false }
+        guard history.group != .metadata else { return false }
         let first = period.indexes.lowerBound
         switch point {
         case .time: return false
@@ -111,7 +111,7 @@ package struct RecoveryPlan {
             try log.lastIndex(until: time + offset, by: clock, in: period.indexes)
         }
         var index = try lastIndex(0)
-        guard history.group != .directory else { return index }
+        guard history.group != .metadata else { return index }
         // Only a named flush is looked for after the time.
         let end =
             if case .beforeFlush = point { try lastIndex(Self.searchMilliseconds) } else { index }

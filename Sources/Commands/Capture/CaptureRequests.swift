@@ -58,7 +58,7 @@ package enum CaptureRequests {
         + Step.allCases.map { step in
             Command(
                 "\(step.rawValue) header rule", "", since: "", group: .server, complexity: "O(N)",
-                flags: .write, level: ApplyLevel.streamOptions, does: .server(.long),
+                flags: .write, featureVersion: FeatureVersion.streamOptions, does: .server(.long),
                 body: .script(.capture(step)))
         }
 
@@ -67,7 +67,7 @@ package enum CaptureRequests {
         let isWrite = flags.contains(.write)
         return Command(
             line, "", since: "", group: .stream, complexity: "O(N)", flags: flags,
-            keys: isWrite ? "RW update" : "RO", level: ApplyLevel.streamOptions,
+            keys: isWrite ? "RW update" : "RO", featureVersion: FeatureVersion.streamOptions,
             does: isWrite ? .write(.long, .namedKeys, .none) : .read(.brief, .namedKeys, .leader),
             body: body)
     }

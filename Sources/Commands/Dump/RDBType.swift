@@ -45,12 +45,13 @@ package enum RDBType: UInt8 {
     }
 
     /// Tools write any version, so it only tells Valkey's own types from Redis's with the same number.
-    package init(_ byte: UInt8, version: UInt16, level: UInt16 = ApplyLevel.newest)
+    package init(_ byte: UInt8, version: UInt16, featureVersion: UInt16 = FeatureVersion.newest)
         throws(CommandError)
     {
         if let type = RDBType(rawValue: byte), byte <= 22 || !Self.isValkeys(version: version),
-            byte < Self.setListpackWithDeadlines.rawValue || level >= ApplyLevel.memberDeadlines,
-            type != .module || level >= ApplyLevel.json
+            byte < Self.setListpackWithDeadlines.rawValue
+                || featureVersion >= FeatureVersion.memberDeadlines,
+            type != .module || featureVersion >= FeatureVersion.json
         {
             self = type
             return

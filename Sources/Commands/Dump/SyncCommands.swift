@@ -7,7 +7,7 @@ package enum SyncCommands {
         Command(
             "SYNC", "Sends all databases as an RDB file, and closes the connection.",
             since: "1.0.0", group: .server, complexity: "O(N) for N bytes of data.",
-            flags: [.admin, .noScript], level: ApplyLevel.rdbTransfers,
+            flags: [.admin, .noScript], featureVersion: FeatureVersion.rdbTransfers,
             differs: """
                 Serves only `redis-cli --rdb` and `--functions-rdb`, on the standalone port. Replicas \
                 are refused. Shards are captured at different times.
@@ -16,12 +16,14 @@ package enum SyncCommands {
         Command(
             "PSYNC replicationid offset:integer", "Refuses a Redis replica.",
             since: "2.8.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            arity: -3, level: ApplyLevel.rdbTransfers, differs: "Always returns an error.",
+            arity: -3, featureVersion: FeatureVersion.rdbTransfers,
+            differs: "Always returns an error.",
             does: .server(.brief), body: .session(.replication)),
         Command(
             "REPLCONF", "Sets the connection's options for SYNC.",
             since: "3.0.0", group: .server, complexity: "O(1)",
-            flags: [.admin, .noScript, .loading, .stale], arity: -1, level: ApplyLevel.rdbTransfers,
+            flags: [.admin, .noScript, .loading, .stale], arity: -1,
+            featureVersion: FeatureVersion.rdbTransfers,
             differs: "Accepts only `capa`, `rdb-only` and `rdb-filter-only functions`.",
             does: .server(.brief), body: .session(.replication)),
     ]

@@ -9,7 +9,7 @@ package struct ElementScanOptions {
     package private(set) var withValues = true
     package private(set) var withScores: Bool
 
-    package init(parsing request: borrowing Request, for type: ValueType, level: UInt16)
+    package init(parsing request: borrowing Request, for type: ValueType, featureVersion: UInt16)
         throws(CommandError)
     {
         withScores = type == .sortedSet
@@ -28,7 +28,7 @@ package struct ElementScanOptions {
             } else if word.equalsIgnoringCase("novalues") {
                 withValues = false
                 index += 1
-            } else if type == .sortedSet, level >= ApplyLevel.valkeyCommands,
+            } else if type == .sortedSet, featureVersion >= FeatureVersion.valkeyCommands,
                 word.equalsIgnoringCase("noscores")
             {
                 withScores = false

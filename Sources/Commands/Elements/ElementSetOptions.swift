@@ -40,11 +40,11 @@ package struct ElementSetOptions {
     ///   - request: The request.
     ///   - command: Its command.
     ///   - now: The time from which times count.
-    ///   - level: The shard's feature version; only `HSETEX` depends on it.
+    ///   - featureVersion: The shard's feature version; only `HSETEX` depends on it.
     /// - Throws: The error to answer.
     package init(
         parsing request: borrowing Request, _ command: Command, now: Int64,
-        level: UInt16 = ApplyLevel.first
+        featureVersion: UInt16 = FeatureVersion.first
     ) throws(CommandError) {
         self.command = command
         var index = 2
@@ -56,7 +56,9 @@ package struct ElementSetOptions {
                 index += 2
             } else if try takeWord(request[index]) {
                 index += 1
-            } else if level >= ApplyLevel.valkeyCommands, try takeKeyCondition(request[index]) {
+            } else if featureVersion >= FeatureVersion.valkeyCommands,
+                try takeKeyCondition(request[index])
+            {
                 index += 1
             } else {
                 throw .unknownArgument(request[index])

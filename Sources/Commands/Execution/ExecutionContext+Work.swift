@@ -5,7 +5,7 @@ import RESP
 /// Ways to announce work. Like ``willWork(_:)``, each may suspend the command, which must not have changed anything yet.
 extension ExecutionContext {
     /// Whether commands that would block the event loop for long are refused, instead of being moved to a worker thread.
-    package var hasElementLimits: Bool { level < ApplyLevel.longCommands }
+    package var hasElementLimits: Bool { featureVersion < FeatureVersion.longCommands }
 
     /// Work that takes about a third of a second.
     private static let passLimit = 256 << 20

@@ -11,8 +11,8 @@ package struct ExecutionContext: Sendable {
     package var index: UInt64
     /// The entry's seed, for commands that draw at random.
     package var seed: UInt64
-    /// The shard's apply level: within one, what a write does never changes.
-    package var level: UInt16
+    /// The shard's feature version: within one, what a write does never changes.
+    package var featureVersion: UInt16
     /// The database of the request's keys.
     package var database: DatabaseID
     /// The slot of the request's keys, if the caller has worked it out; saves doing it again.
@@ -20,7 +20,7 @@ package struct ExecutionContext: Sendable {
     /// Whether a blocking command may wait. If not, it answers as after its time-out.
     package var mayWait = false
     /// The command's number in the queue, if it has waited and is run again; `nil` for a new command.
-    package var waiter: UInt64?
+    package var blockedClient: UInt64?
     /// Only for ``CommandFlags/coordinates``, and for a command that has waited.
     package var shard = ShardContext()
     package var report = CommandReport()
@@ -50,20 +50,21 @@ package struct ExecutionContext: Sendable {
     /// The most ``CommandReport/work`` that a command may do on the event loop. It never changes a result, so replicas needn't
     /// agree on it.
     package var inlineWork = Int.max
-    /// What the running script may still allocate, from ``ApplyLevel/longCommands`` on.
+    /// What the running script may still allocate, from ``FeatureVersion/longCommands`` on.
     package var scriptMemoryLeft = Int.max
     /// A bug for the simulator to find; `nil` outside it.
     package var fault: KeyspaceFault?
 
     package init(
-        now: Int64, present: Int64? = nil, index: UInt64 = 0, seed: UInt64 = 0, level: UInt16 = 1,
+        now: Int64, present: Int64? = nil, index: UInt64 = 0, seed: UInt64 = 0,
+        featureVersion: UInt16 = 1,
         database: DatabaseID = .sharded, slot: SlotID? = nil, fault: KeyspaceFault? = nil
     ) {
         self.now = now
         self.present = present ?? now
         self.index = index
         self.seed = seed
-        self.level = level
+        self.featureVersion = featureVersion
         self.database = database
         self.slot = slot
         self.fault = fault
@@ -74,8 +75,8 @@ package struct ExecutionContext: Sendable {
         self.database = database
         self.slot = slot
         self.seed = seed
-        waiter = nil
-        shard.waitersAhead = 0
+        blockedClient = nil
+        shard.blockedClientsAhead = 0
         report.begin()
     }
 
@@ -111,7 +112,7 @@ package struct ExecutionContext: Sendable {
         return CommandError("ERR the command was suspended")
     }
 
-    /// The most that the writes of an entry may make below ``ApplyLevel/longCommands``.
+    /// The most that the writes of an entry may make below ``FeatureVersion/longCommands``.
     package static let madeByteLimit = 512 << 20
 
     /// The most bytes that a request may create in ways that admission can't foresee. The minimum covers whatever fit
@@ -154,7 +155,7 @@ package struct ExecutionContext: Sendable {
 /// What a command may know of its shard beside the database.
 package struct ShardContext: Sendable {
     /// How many requests have waited longer for the command's key.
-    package var waitersAhead = 0
+    package var blockedClientsAhead = 0
     /// For a request that has waited: the hash of the key whose line is being served; `nil` when any key will do.
     package var servedKey: UInt64?
     /// The last token that the shard has given out; see ``ExecutionContext/nextToken()``.
@@ -191,7 +192,7 @@ package struct CommandReport: Sendable {
         /// The request to run again, where it isn't the same: `XREAD … $` becomes one with the ID that `$`
         /// stood for.
         package var request: [UInt8]?
-        /// See ``WaiterQueue/Waiter/line``.
+        /// See ``BlockedClientQueue/BlockedClient/line``.
         package var line: UInt64
 
         package init(milliseconds: Int64, request: [UInt8]? = nil, line: UInt64) {

@@ -8,27 +8,27 @@ package enum MessageCommands {
             complexity: "O(N+M) for N subscribers, and M patterns that begin like the channel.",
             flags: .fast,
             differs: "Counts subscribers on all nodes and both ports. " + inTransactions,
-            .brief, rights: .publishes, .message(.publish)),
+            .brief, permissions: .publishes, .message(.publish)),
         row(
             "SPUBLISH shardchannel:key message",
             "Sends a message to the subscribers of a sharded channel.", since: "7.0.0",
             complexity: "O(N) for N subscribers.", flags: .fast, keys: "not_key",
-            differs: inTransactions, .brief, rights: .publishes, .message(.publishSharded)),
+            differs: inTransactions, .brief, permissions: .publishes, .message(.publishSharded)),
         subscription(
-            "SUBSCRIBE channel [channel ...]", "Listens to channels.", rights: .subscribes,
+            "SUBSCRIBE channel [channel ...]", "Listens to channels.", permissions: .subscribes,
             .subscribe),
         subscription(
             "UNSUBSCRIBE [channel [channel ...]]", "Stops listening to channels, or to all.",
             .unsubscribe),
         subscription(
             "PSUBSCRIBE pattern [pattern ...]", "Listens to the channels that match patterns.",
-            rights: .subscribesToPatterns, .psubscribe),
+            permissions: .subscribesToPatterns, .psubscribe),
         subscription(
             "PUNSUBSCRIBE [pattern [pattern ...]]", "Stops listening to patterns, or to all.",
             .punsubscribe),
         subscription(
             "SSUBSCRIBE shardchannel:key [shardchannel ...]", "Listens to sharded channels.",
-            since: "7.0.0", keys: "not_key", rights: .subscribes, .ssubscribe),
+            since: "7.0.0", keys: "not_key", permissions: .subscribes, .ssubscribe),
         subscription(
             "SUNSUBSCRIBE [shardchannel:key [shardchannel ...]]",
             "Stops listening to sharded channels, or to all.", since: "7.0.0", keys: "not_key",
@@ -51,7 +51,7 @@ package enum MessageCommands {
         Command(
             "MONITOR", "Shows each command that a client sends.", since: "1.0.0", group: .server,
             complexity: "O(1)", flags: [.admin, .noScript, .loading, .stale],
-            level: ApplyLevel.messages,
+            featureVersion: FeatureVersion.messages,
             differs: """
                 On the standalone port it shows the clients of all reachable nodes and proxies; lines \
                 from other ones arrive about 0.1 s later. On the cluster port it shows this node's clients. Commands in a \
@@ -68,21 +68,21 @@ package enum MessageCommands {
         row("PUBLISH-SENT term:integer", "", .long, .message(.termSent)),
         Command(
             "PUBLISH-RELAY messages", "", since: "2.0.0", group: .pubsub, complexity: "O(N)",
-            flags: [.pubsub, .loading, .stale], level: ApplyLevel.loggedMessages,
+            flags: [.pubsub, .loading, .stale], featureVersion: FeatureVersion.loggedMessages,
             does: .server(.long), body: .message(.relay)),
         row(
             "\(Census.requestName) subcommand [argument [argument ...]]", "", flags: .readonly,
             .long, .message(.count)),
     ]
 
-    /// The request that has a channel's home send a message.
+    /// The request that has a channel's owner send a message.
     package static func request(
         publishing text: [UInt8], to channel: [UInt8], _ kind: TopicKind
     ) -> [[UInt8]] {
         [Array((kind == .channel ? "PUBLISH" : "SPUBLISH").utf8), channel, text]
     }
 
-    /// The request that has a channel's home disconnect its subscribers.
+    /// The request that has a channel's owner disconnect its subscribers.
     package static func request(doubting channel: [UInt8], _ kind: TopicKind) -> [[UInt8]] {
         [Array((kind == .channel ? "PUBLISH-DOUBT" : "SPUBLISH-DOUBT").utf8), channel]
     }
@@ -105,21 +105,22 @@ package enum MessageCommands {
         _ line: String, _ summary: String, since: String = "2.0.0",
         complexity: String = "O(N) for N names.", flags: CommandFlags = [], keys: String = "",
         differs: String? = nil, _ duration: CommandBehavior.Duration,
-        rights: CommandNeeds.Peculiarity = .none, _ body: Command.Body
+        permissions: CommandNeeds.Peculiarity = .none, _ body: Command.Body
     ) -> Command {
         Command(
             line, summary, since: since, group: .pubsub, complexity: complexity,
             flags: flags.union([.pubsub, .loading, .stale]), keys: keys,
-            differs: differs, does: .server(duration), rights: rights, body: body)
+            differs: differs, does: .server(duration), permissions: permissions, body: body)
     }
 
     private static func subscription(
         _ line: String, _ summary: String, since: String = "2.0.0", keys: String = "",
-        rights: CommandNeeds.Peculiarity = .none, _ command: SessionCommand
+        permissions: CommandNeeds.Peculiarity = .none, _ command: SessionCommand
     ) -> Command {
         row(
             line, summary, since: since, flags: .noScript, keys: keys,
-            differs: "Not allowed in a transaction.", .long, rights: rights, .session(command))
+            differs: "Not allowed in a transaction.", .long, permissions: permissions,
+            .session(command))
     }
 
     private static func census(_ line: String, _ summary: String, since: String = "2.8.0")

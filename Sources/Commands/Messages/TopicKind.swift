@@ -9,7 +9,7 @@ package enum TopicKind: UInt8, CaseIterable, Sendable {
     case prefix = 3
 }
 
-/// A command that the home of a channel does: the leader of the shard that owns it.
+/// A command that the owner of a channel does: the leader of the shard that owns it.
 package enum MessageCommand: Sendable {
     case publish
     case publishSharded

@@ -53,7 +53,7 @@ package enum ParameterKind: Sendable {
         }
     }
 
-    /// The number that a stored value stands for, clamped to the kind's range: the directory accepts any text.
+    /// The number that a stored value stands for, clamped to the kind's range: the metadata accepts any text.
     package func clampedNumber(of text: String) -> Int? {
         guard let number = UInt64(text).map({ Int(clamping: $0) }) ?? Int(text) else { return nil }
         if case .integer(let range) = self {

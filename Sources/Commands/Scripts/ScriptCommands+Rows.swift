@@ -57,7 +57,7 @@ package enum ScriptCommands {
                 subcommand(
                     "FUNCTION FLUSH [async: ASYNC | SYNC]", .flushFunctions,
                     "Removes all libraries.", flags: .write,
-                    tips: allShards, level: ApplyLevel.first),
+                    tips: allShards, featureVersion: FeatureVersion.first),
                 .help(of: "FUNCTION", since: "7.0.0", .scripting),
                 subcommand(
                     "FUNCTION KILL", .killFunction, kill, flags: .allowBusy, tips: oneShard,
@@ -65,7 +65,7 @@ package enum ScriptCommands {
                 subcommand(
                     "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]", .readFunctions,
                     "Describes libraries and their functions.",
-                    tips: "nondeterministic_output_order", level: ApplyLevel.first),
+                    tips: "nondeterministic_output_order", featureVersion: FeatureVersion.first),
                 subcommand(
                     "FUNCTION LOAD [REPLACE] function-code", .changeFunctions,
                     "Adds a library, and answers its name.",
@@ -104,7 +104,7 @@ package enum ScriptCommands {
             beginning + " numkeys [key [key ...]] [arg [arg ...]]", summary, since: since,
             group: .scripting, complexity: "Depends on the script.",
             flags: flags.union(isRead ? .readonly : []),
-            keys: isRead ? "RO access" : "RW access update", level: ApplyLevel.scripts,
+            keys: isRead ? "RO access" : "RW access update", featureVersion: FeatureVersion.scripts,
             differs: differs,
             does: isRead
                 ? .read(.long, .anyKeys, .leader, misses: .none) : .write(.long, .anyKeys, .none),
@@ -114,12 +114,14 @@ package enum ScriptCommands {
     private static func subcommand(
         _ line: String, _ operation: StorePlan.Operation, _ summary: String,
         since: String = "7.0.0", flags: CommandFlags = [], tips: String = "",
-        level: UInt16 = ApplyLevel.scripts, differs: String? = nil, traits: [CommandTrait] = []
+        featureVersion: UInt16 = FeatureVersion.scripts, differs: String? = nil,
+        traits: [CommandTrait] = []
     ) -> Command {
         Command(
             line, summary, since: since, group: .scripting,
             complexity: "O(N) for N bytes of scripts.", flags: flags.union(.noScript), tips: tips,
-            level: level, differs: differs, does: .server(.long), traits: traits, store: operation,
+            featureVersion: featureVersion, differs: differs, does: .server(.long), traits: traits,
+            store: operation,
             body: .session(.scripts))
     }
 }

@@ -12,7 +12,8 @@ package enum ScriptInfo {
             wanted.isEmpty || wanted.contains { ["all", "default", "everything"].contains($0) }
         let isSharded = context.database.isSharded
         let isExact =
-            context.level >= ApplyLevel.equalReplies && context.fault != .scriptInfoCountsHeap
+            context.featureVersion >= FeatureVersion.equalReplies
+            && context.fault != .scriptInfoCountsHeap
         let expiringCount = isExact ? keyspace.expiringKeyCount : keyspace.deadlineCount
         let counts = "keys=\(keyspace.shownKeyCount),expires=\(expiringCount)"
         let sections: [(name: String, fields: [String])] = [

@@ -2,7 +2,7 @@ import Keyspace
 import Primitives
 import RESP
 
-/// The scan commands, `KEYS` and `RANDOMKEY` in scripts, from ``ApplyLevel/longCommands``.
+/// The scan commands, `KEYS` and `RANDOMKEY` in scripts, from ``FeatureVersion/longCommands``.
 ///
 /// Replies and counted work are equal on all replicas, and the work is that of the page.
 enum ScriptPages {
@@ -63,7 +63,8 @@ enum ScriptPages {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(
+                parsing: request, for: type, featureVersion: context.featureVersion)
             guard options.withValues || type == .hash else { throw .syntax }
             var meter = PageMeter()
             try meter.willExamine(keyspace.pageSize(at: place, count: options.count), &context)

@@ -6,7 +6,7 @@ import RESP
 /// A script that uses undeclared keys runs again, perhaps on another shard. New numbers for each run would favor the draws that
 /// need no loan.
 ///
-/// Like ``ScriptRights``, it is part of the first word: the ``mark`` and the seed follow the command's name.
+/// Like ``ScriptPermissions``, it is part of the first word: the ``mark`` and the seed follow the command's name.
 package enum ScriptSeed {
     static var mark: UInt8 { 2 }
     /// Including the mark.
@@ -15,7 +15,7 @@ package enum ScriptSeed {
     /// The request with `seed` in it.
     package static func adding(_ seed: UInt64, to request: borrowing Request) -> [UInt8] {
         let word = request[0]
-        let nameCount = ScriptRights.nameByteCount(in: word) ?? word.count
+        let nameCount = ScriptPermissions.nameByteCount(in: word) ?? word.count
         var bytes: [UInt8] = []
         bytes.reserveCapacity(request.bytes.count + 2 * byteCount)
         bytes.append(header: "*", Int64(request.count))
@@ -31,7 +31,8 @@ package enum ScriptSeed {
 
     /// The seed in a request's first word.
     package static func find(in word: Span<UInt8>) -> UInt64? {
-        guard let start = ScriptRights.nameByteCount(in: word), word.count >= start + byteCount,
+        guard let start = ScriptPermissions.nameByteCount(in: word),
+            word.count >= start + byteCount,
             word[start] == mark
         else { return nil }
         return word.littleEndian(UInt64.self, at: start + 1)

@@ -32,7 +32,7 @@ package struct ScriptStore: Sendable {
     /// Whether a function, or a script since the last flush, was among the ``PublishingScripts``. Replicas may differ.
     package private(set) var mayPublish = false
     var lastChange: FunctionChange?
-    /// The timestamp of the last `SCRIPT FLUSH` from ``ApplyLevel/longCommands`` on, strictly increasing; 0 if there was none.
+    /// The timestamp of the last `SCRIPT FLUSH` from ``FeatureVersion/longCommands`` on, strictly increasing; 0 if there was none.
     private(set) var flushedAt: Int64 = 0
     /// Scripts that ran as reads so soon after that flush that timestamps can't order them. Not replicated; no write depends on it.
     private var readAfterFlush = SortedMap<ScriptID, Bool>()

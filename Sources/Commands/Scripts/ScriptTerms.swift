@@ -4,7 +4,7 @@ import Primitives
 package struct ScriptTerms: Equatable, Sendable {
     /// The default of `script-work-limit`. A unit takes about 5 ns.
     package static let usualWorkLimit: UInt32 = 2_000_000_000
-    /// The default and the maximum below ``ApplyLevel/longCommands``, where a script blocks its event loop.
+    /// The default and the maximum below ``FeatureVersion/longCommands``, where a script blocks its event loop.
     private static let formerWorkLimits: (usual: UInt32, most: UInt32) = (4_000_000, 100_000_000)
     package static let leastMemoryLimit = 64 << 20
     /// How much of ``CommandReport/work`` a unit is.
@@ -18,7 +18,7 @@ package struct ScriptTerms: Equatable, Sendable {
     /// 0 for no ``allowance``.
     private var allowanceExponent: UInt8 = 0
 
-    /// Which scripts may store data. The reserve's cases are from ``ApplyLevel/queueReserve`` on.
+    /// Which scripts may store data. The reserve's cases are from ``FeatureVersion/queueReserve`` on.
     package enum Memory: UInt8, Sendable {
         case available = 0
         case full = 1
@@ -43,13 +43,13 @@ package struct ScriptTerms: Equatable, Sendable {
         set { memory = newValue ? .full : .available }
     }
 
-    /// Whether `min-replicas-to-write` refuses the scripts' writes, from ``ApplyLevel/clusterWideControls`` on.
+    /// Whether `min-replicas-to-write` refuses the scripts' writes, from ``FeatureVersion/clusterWideControls`` on.
     package var lacksReplicas: Bool {
         get { flags & 2 != 0 }
         set { flags = flags & ~2 | (newValue ? 2 : 0) }
     }
 
-    /// The bytes that the entry's scripts may add without a grant, from ``ApplyLevel/scriptAdmission`` on. Rounded down to a power
+    /// The bytes that the entry's scripts may add without a grant, from ``FeatureVersion/scriptAdmission`` on. Rounded down to a power
     /// of two; `nil`: only ``memoryLimit`` bounds them.
     package var allowance: Int? {
         get { allowanceExponent == 0 ? nil : 1 &<< Int(allowanceExponent) }
@@ -67,11 +67,11 @@ package struct ScriptTerms: Equatable, Sendable {
         self.isMemoryFull = isMemoryFull
     }
 
-    /// These terms as far as a level supports them. Where an entry names none, the default ones at its level hold.
-    package func supported(at level: UInt16) -> ScriptTerms {
-        guard level < ApplyLevel.longCommands else {
+    /// These terms as far as a feature version supports them. Where an entry names none, the default ones at its feature version hold.
+    package func supported(at featureVersion: UInt16) -> ScriptTerms {
+        guard featureVersion < FeatureVersion.longCommands else {
             var terms = self
-            if level < ApplyLevel.scriptAdmission { terms.allowanceExponent = 0 }
+            if featureVersion < FeatureVersion.scriptAdmission { terms.allowanceExponent = 0 }
             return terms
         }
         let (usual, most) = Self.formerWorkLimits

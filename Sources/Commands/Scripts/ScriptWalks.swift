@@ -3,7 +3,7 @@ import Primitives
 import RESP
 
 /// `SCAN`, `KEYS` and their like in a script. Outside one, their pages and their order go by how a replica keeps its data. Here
-/// each answers everything at once, in an order that all replicas have. From ``ApplyLevel/longCommands``,
+/// each answers everything at once, in an order that all replicas have. From ``FeatureVersion/longCommands``,
 /// ``ScriptPages`` runs them instead.
 package enum ScriptWalks {
     package enum Substitute: Equatable, Sendable {
@@ -18,23 +18,25 @@ package enum ScriptWalks {
     package static func body(of command: Command) -> ReadBody? {
         guard case .perReplica(let substitute?) = command.behavior.replica else { return nil }
         return switch substitute {
-        case .keys: byLevel(keys, paged: ScriptPages.keys)
-        case .scan: byLevel(scan, paged: ScriptPages.scan)
-        case .randomKey: byLevel(randomkey, paged: ScriptPages.randomkey)
-        case .members(let type): byLevel(scan(type), paged: ScriptPages.scan(type))
+        case .keys: byFeatureVersion(keys, paged: ScriptPages.keys)
+        case .scan: byFeatureVersion(scan, paged: ScriptPages.scan)
+        case .randomKey: byFeatureVersion(randomkey, paged: ScriptPages.randomkey)
+        case .members(let type): byFeatureVersion(scan(type), paged: ScriptPages.scan(type))
         case .memoryUsage: MemoryUsage.logical
         }
     }
 
-    /// Whether scripts of an apply level may call a command that has a ``body(of:)``.
-    package static func allows(_ command: borrowing Command, at level: UInt16) -> Bool {
-        level >= ApplyLevel.longCommands || command.behavior.replica != .perReplica(.memoryUsage)
+    /// Whether scripts of a feature version may call a command that has a ``body(of:)``.
+    package static func allows(_ command: borrowing Command, at featureVersion: UInt16) -> Bool {
+        featureVersion >= FeatureVersion.longCommands
+            || command.behavior.replica != .perReplica(.memoryUsage)
     }
 
-    private static func byLevel(_ whole: @escaping ReadBody, paged: @escaping ReadBody) -> ReadBody
+    private static func byFeatureVersion(_ whole: @escaping ReadBody, paged: @escaping ReadBody)
+        -> ReadBody
     {
         { keyspace, request, context, reply throws(CommandError) in
-            let body = context.level >= ApplyLevel.longCommands ? paged : whole
+            let body = context.featureVersion >= FeatureVersion.longCommands ? paged : whole
             try body(keyspace, request, &context, &reply)
         }
     }
@@ -102,7 +104,8 @@ package enum ScriptWalks {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(
+                parsing: request, for: type, featureVersion: context.featureVersion)
             var found: [[UInt8]] = []
             let ending = endingWork(context)
             var work = 0

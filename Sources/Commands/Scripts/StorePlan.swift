@@ -102,7 +102,7 @@ package enum StorePlan: Sendable {
         }
     }
 
-    /// The reply to `FUNCTION FLUSH` or `FUNCTION LIST` in a cluster whose level allows no functions.
+    /// The reply to `FUNCTION FLUSH` or `FUNCTION LIST` in a cluster whose feature version allows no functions.
     package static func answerWithoutFunctions(
         _ request: borrowing Request, _ command: Command
     ) throws(CommandError) -> Reply {

@@ -30,8 +30,8 @@ package enum StoreRequests {
             "\(name.rawValue) subcommand [argument [argument ...]]", "", since: "",
             group: .scripting, complexity: "O(N)",
             flags: isRead ? .readonly : name == .addFunctions ? [.write, .denyOOM] : .write,
-            level: command == .probe || command == .keep
-                ? ApplyLevel.longCommands : ApplyLevel.scripts,
+            featureVersion: command == .probe || command == .keep
+                ? FeatureVersion.longCommands : FeatureVersion.scripts,
             does: .server(.long), body: .script(command))
     }
 
@@ -61,7 +61,8 @@ package enum StoreRequests {
             try store.load(script)
             reply.bulk(script.source.id.digits)
         case "flush":
-            store.removeScripts(at: context.level >= ApplyLevel.longCommands ? context.now : nil)
+            store.removeScripts(
+                at: context.featureVersion >= FeatureVersion.longCommands ? context.now : nil)
             reply.ok()
         case "kill": throw .notBusy
         case "exists":

@@ -6,12 +6,15 @@ import Search
 /// What `FT.CREATE` and `FT.DROPINDEX` would do. A shard needs that before it runs them, for ACLs and keyspace events.
 package enum IndexChanges {
     /// The definition that an `FT.CREATE` declares.
-    package static func definition(of request: borrowing Request, level: UInt16)
+    package static func definition(of request: borrowing Request, featureVersion: UInt16)
         throws(CommandError)
         -> IndexDefinition
     {
         try checkSize(of: request)
-        do { return try IndexDefinition(words: Array(request.words[1...]), level: level) } catch {
+        do {
+            return try IndexDefinition(
+                words: Array(request.words[1...]), featureVersion: featureVersion)
+        } catch {
             throw CommandError(error)
         }
     }

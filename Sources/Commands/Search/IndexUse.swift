@@ -24,7 +24,7 @@ package enum IndexUse: Sendable {
 
     /// The prefixes of the index that the request concerns; none if it has no such index or is malformed.
     package func prefixes(
-        of request: borrowing Request, in keyspace: borrowing Keyspace, level: UInt16
+        of request: borrowing Request, in keyspace: borrowing Keyspace, featureVersion: UInt16
     )
         -> [[UInt8]]
     {
@@ -34,7 +34,9 @@ package enum IndexUse: Sendable {
             (1..<request.count).flatMap {
                 keyspace.searchIndex(named: request.copy($0))?.definition.prefixes ?? []
             }
-        case .defines: (try? IndexChanges.definition(of: request, level: level))?.prefixes ?? []
+        case .defines:
+            (try? IndexChanges.definition(of: request, featureVersion: featureVersion))?.prefixes
+                ?? []
         case .describes, .searches, .drops:
             keyspace.searchIndex(named: request.copy(1))?.definition.prefixes ?? []
         }

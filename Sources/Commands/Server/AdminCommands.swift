@@ -129,24 +129,25 @@ package enum AdminCommands {
             "ROLE", "Returns the replication role.",
             since: "2.8.12", group: .server, complexity: "O(1)",
             flags: [.noScript, .loading, .stale, .fast], categories: [.admin, .dangerous],
-            level: ApplyLevel.failover,
+            featureVersion: FeatureVersion.failover,
             differs:
                 "Every node is a master with offset 0 and no replicas, except on its replica port and while it is cut off.",
             does: .server(.brief), body: .session(.role)),
         Command(
             "MODULE", "Commands about modules.",
             since: "4.0.0", group: .server, complexity: "Depends on the subcommand.", flags: [],
-            arity: -2, level: ApplyLevel.valkeyCommands, does: .server(.long),
+            arity: -2, featureVersion: FeatureVersion.valkeyCommands, does: .server(.long),
             body: .session(.module),
             subcommands: [
                 Command(
                     "MODULE LIST", "Lists the loaded modules.",
                     since: "4.0.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-                    tips: "nondeterministic_output_order", level: ApplyLevel.valkeyCommands,
+                    tips: "nondeterministic_output_order",
+                    featureVersion: FeatureVersion.valkeyCommands,
                     differs:
                         "Martlet cannot load modules. It lists `ReJSON` and `search`, whose commands are built in.",
                     does: .server(.brief), body: .session(.module)),
-                .help(of: "MODULE", level: ApplyLevel.valkeyCommands),
+                .help(of: "MODULE", featureVersion: FeatureVersion.valkeyCommands),
             ]),
     ]
 }

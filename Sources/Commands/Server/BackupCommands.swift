@@ -18,19 +18,20 @@ package enum BackupCommands {
             "BACKUP.READ slot:integer index:integer offset:integer",
             "Answers a part of a snapshot of a slot's shard.",
             since: "0.1.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            does: .server(.brief), rights: .readsAll, body: .session(.backupRead)),
+            does: .server(.brief), permissions: .readsAll, body: .session(.backupRead)),
         Command(
             "BACKUP.RECORD unix-time-milliseconds:integer",
             "Sets the time of the last good backup, for the status and metrics; 0 clears it.",
             since: "0.4.0", group: .server, complexity: "O(1)",
-            flags: [.admin, .noScript, .noMulti], level: ApplyLevel.backupRecords,
+            flags: [.admin, .noScript, .noMulti], featureVersion: FeatureVersion.backupRecords,
             does: .server(.long), body: .session(.backupRecord)),
         Command(
             "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
-            does: .write(.long, .anyKeys, .none), rights: .writesAny, body: .session(.backupWrite),
+            does: .write(.long, .anyKeys, .none), permissions: .writesAny,
+            body: .session(.backupWrite),
             wholeBody: .write(write)),
     ]
 
@@ -61,7 +62,8 @@ package enum BackupCommands {
         let next = isLast ? 6 : 5
         var transfer: Int64?
         if request.count > next {
-            guard context.level >= ApplyLevel.conditionalRestore, request.count == next + 2,
+            guard context.featureVersion >= FeatureVersion.conditionalRestore,
+                request.count == next + 2,
                 request[next].equalsIgnoringCase("nx")
             else { throw .syntax }
             transfer = try request[next + 1].integerArgument()
@@ -75,11 +77,11 @@ package enum BackupCommands {
                 result = try keyspace.restoreIfAbsent(
                     records, from: offset, isLast: isLast, of: request[2],
                     in: context.slot ?? SlotID(key: request[2]), transfer: transfer,
-                    now: place.now, level: context.level)
+                    now: place.now, featureVersion: context.featureVersion)
                 place = context.locate(request[2], in: keyspace)
             } else if try keyspace.restore(
                 records, from: offset, isLast: isLast, of: request[2], at: &place,
-                level: context.level)
+                featureVersion: context.featureVersion)
             {
                 result = .written
             }
@@ -92,7 +94,8 @@ package enum BackupCommands {
         }
         if result == .written, isLast, place.type == .stream {
             keyspace.noteRestore(
-                of: keyspace.findStream(at: place), now: context.now, level: context.level)
+                of: keyspace.findStream(at: place), now: context.now,
+                featureVersion: context.featureVersion)
         }
         // The next one must be greater than those that the backup's cluster has given out.
         context.shard.lastToken = max(context.shard.lastToken, keyspace.greatestToken(at: place))

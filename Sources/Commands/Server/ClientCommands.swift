@@ -121,7 +121,7 @@ enum ClientCommands {
                 "CLIENT MAX-STALENESS milliseconds:integer",
                 "Lets a nearby replica answer the connection's reads from a state that is at most this old.",
                 since: "0.4.0", group: .connection, complexity: "O(1)",
-                flags: [.noScript, .loading, .stale], level: ApplyLevel.proximity,
+                flags: [.noScript, .loading, .stale], featureVersion: FeatureVersion.proximity,
                 does: .server(.brief), body: .session(.client)),
             Command(
                 "CLIENT GETREDIR", "Answers which client gets the connection's invalidations.",

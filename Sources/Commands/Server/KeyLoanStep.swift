@@ -25,7 +25,8 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
             "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
             flags: [.read, .hold, .scan].contains(step)
                 ? .readonly : step == .room ? [.write, .denyOOM] : .write,
-            level: step == .handover ? ApplyLevel.windowHandover : ApplyLevel.spreadRules,
+            featureVersion: step == .handover
+                ? FeatureVersion.windowHandover : FeatureVersion.spreadRules,
             does: .server(.long), body: .script(.keyLoan(step)))
     }
 }

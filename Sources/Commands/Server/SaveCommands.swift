@@ -6,7 +6,8 @@ package enum SaveCommands {
         Command(
             "SAVE", "Writes this node's RDB file, or takes a snapshot of its replicas.",
             since: "1.0.0", group: .server, complexity: "O(N) for N keys.",
-            flags: [.admin, .noScript, .noAsyncLoading, .noMulti], level: ApplyLevel.saves,
+            flags: [.admin, .noScript, .noAsyncLoading, .noMulti],
+            featureVersion: FeatureVersion.saves,
             differs: """
                 Blocks only its own connection. Writes no RDB file if `CONFIG GET dbfilename` is \
                 empty, and only takes snapshots then. A proxy refuses it.
@@ -15,14 +16,14 @@ package enum SaveCommands {
         Command(
             "BGSAVE [SCHEDULE@3.2.2]", "Starts a save in the background.",
             since: "1.0.0", group: .server, complexity: "O(1)",
-            flags: [.admin, .noScript, .noAsyncLoading], level: ApplyLevel.saves,
+            flags: [.admin, .noScript, .noAsyncLoading], featureVersion: FeatureVersion.saves,
             differs: "See `SAVE`. `SCHEDULE` queues it behind a save in progress.",
             does: .server(.brief), body: .session(.bgsave)),
         Command(
             "LASTSAVE", "Returns the Unix time of this node's last completed save.",
             since: "1.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale, .fast],
             tips: "nondeterministic_output", categories: [.admin, .dangerous],
-            level: ApplyLevel.saves,
+            featureVersion: FeatureVersion.saves,
             differs: """
                 Without an RDB file, the time at which that save began. Every successful \
                 `BGSAVE` raises it; automatic snapshots don't. Not available in scripts.

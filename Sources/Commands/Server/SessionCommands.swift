@@ -89,12 +89,12 @@ package enum SessionCommands {
                     "Returns the keys of a command, and how it accesses each.",
                     since: "7.0.0", group: .server, complexity: "O(N) for N arguments.",
                     flags: [.loading, .stale], categories: [.connection], arity: -4,
-                    level: ApplyLevel.valkeyCommands, does: .server(.long),
+                    featureVersion: FeatureVersion.valkeyCommands, does: .server(.long),
                     body: .session(.command)),
                 Command(
                     "COMMAND HELP", "Lists the subcommands.",
                     since: "5.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale],
-                    categories: [.connection], level: ApplyLevel.valkeyCommands,
+                    categories: [.connection], featureVersion: FeatureVersion.valkeyCommands,
                     does: .server(.brief), body: .session(.help)),
             ]),
         Command(
@@ -174,7 +174,7 @@ package enum SessionCommands {
             "Waits until replicas have fsynced the connection's writes.",
             since: "7.2.0", group: .generic, complexity: "O(N) for N shards.", flags: [.noScript],
             tips: "request_policy:all_shards response_policy:agg_min", categories: [.connection],
-            level: ApplyLevel.peerQueries,
+            featureVersion: FeatureVersion.peerQueries,
             differs: """
                 The first replica that has fsynced counts as local, on whichever node. The counts \
                 are lower bounds, and cover the acknowledged writes of all shards. A node with \

@@ -7,11 +7,13 @@ package enum SpreadCommands {
             "SPREAD.CHECK slot:integer",
             "For `martlet spread`: returns a shard's rules, and the progress of a move.",
             since: "0.4.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            level: ApplyLevel.spreadRules, does: .server(.long), rights: .readsAll,
+            featureVersion: FeatureVersion.spreadRules, does: .server(.long),
+            permissions: .readsAll,
             body: .session(.spreadCheck)),
         Command(
             "SPREAD.SET rules", "For `martlet spread`: stores the next version of the rules.",
             since: "0.4.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
-            level: ApplyLevel.spreadRules, does: .server(.long), body: .session(.spreadSet)),
+            featureVersion: FeatureVersion.spreadRules, does: .server(.long),
+            body: .session(.spreadSet)),
     ]
 }

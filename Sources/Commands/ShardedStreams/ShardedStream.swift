@@ -349,7 +349,7 @@ extension CommandError {
         _ request: borrowing Request, key: [UInt8]
     ) -> CommandError {
         let isWatch = TransactionRequest.Name(request[0]) == .watch
-        let word = request.copy(0).prefix(ScriptRights.nameByteCount(in: request[0]) ?? .max)
+        let word = request.copy(0).prefix(ScriptPermissions.nameByteCount(in: request[0]) ?? .max)
         let name = isWatch ? "WATCH" : String(decoding: word, as: UTF8.self).uppercased()
         return CommandError(
             "ERR '\(String(decoding: key, as: UTF8.self))' is a sharded stream, with which \(name) "

@@ -39,11 +39,12 @@ package struct StreamReadOptions {
     private let knowsTotals: Bool
 
     package init(
-        parsing request: borrowing Request, _ command: Command, level: UInt16 = ApplyLevel.newest
+        parsing request: borrowing Request, _ command: Command,
+        featureVersion: UInt16 = FeatureVersion.newest
     )
         throws(CommandError)
     {
-        (self.command, knowsTotals) = (command, level >= ApplyLevel.batchCommands)
+        (self.command, knowsTotals) = (command, featureVersion >= FeatureVersion.batchCommands)
         var index = 1
         while keys.isEmpty {
             guard index < request.count else { throw .syntax }

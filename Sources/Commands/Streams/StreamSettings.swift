@@ -16,7 +16,7 @@ package struct StreamSettings {
     package private(set) var prefixIndex: Int?
     /// Whether the request has `CAPTURE` or `NOCAPTURE`.
     package private(set) var namesCapture = false
-    /// Whether the request has an option of ``ApplyLevel/streamOptions``.
+    /// Whether the request has an option of ``FeatureVersion/streamOptions``.
     package private(set) var hasOptions = false
 
     private static let nameByteLimit = 1 << 10
@@ -26,12 +26,12 @@ package struct StreamSettings {
     ///   - request: The request.
     ///   - retention: What is set at present.
     ///   - capture: The present rule.
-    ///   - level: Options of a higher apply level are unknown, as they are to an older release.
+    ///   - featureVersion: Options of a higher feature version are unknown, as they are to an older release.
     ///   - findQueue: The present settings of the group with a name; `nil` where it isn't a work queue.
     /// - Throws: What is wrong with the arguments.
     package init(
         parsing request: borrowing Request, _ retention: StreamRetention,
-        capture: CaptureRule? = nil, level: UInt16 = ApplyLevel.newest,
+        capture: CaptureRule? = nil, featureVersion: UInt16 = FeatureVersion.newest,
         findQueue: (Span<UInt8>) -> WorkQueueSettings?
     ) throws(CommandError) {
         guard request.count > 2 else { throw .wrongArgumentCount("stream.set") }
@@ -56,10 +56,13 @@ package struct StreamSettings {
             } else if let next = try takeOfGroup(request, index) {
                 guard groupIndex != nil else { throw .beforeGroup(request[index]) }
                 index = next
-            } else if level >= ApplyLevel.streamOptions, let next = try takeCapture(request, index)
+            } else if featureVersion >= FeatureVersion.streamOptions,
+                let next = try takeCapture(request, index)
             {
                 (index, hasOptions, namesCapture) = (next, true, true)
-            } else if level >= ApplyLevel.streamOptions, let next = try takeOrder(request, index) {
+            } else if featureVersion >= FeatureVersion.streamOptions,
+                let next = try takeOrder(request, index)
+            {
                 guard groupIndex != nil else {
                     throw CommandError("ERR FAIR, NOFAIR, PAUSE and RESUME must follow GROUP name")
                 }
@@ -236,7 +239,7 @@ extension Request {
     /// The prefix that this `STREAM.SET` asks to capture.
     package var capturedPrefix: [UInt8]? { StreamSettings.prefixIndex(in: self).map { copy($0) } }
 
-    /// Whether this `STREAM.SET` has an option of ``ApplyLevel/streamOptions``.
+    /// Whether this `STREAM.SET` has an option of ``FeatureVersion/streamOptions``.
     package var hasStreamOptions: Bool {
         (try? StreamSettings(parsing: self, StreamRetention()) { _ in nil })?.hasOptions == true
     }

@@ -39,7 +39,7 @@ package final class Command: Sendable {
             WriteBody, peek: PeekBody? = nil, peekCount: Int = 0, weigh: WeighBody? = nil)
         /// Run with the shard's scripts; a read if its flags say so.
         case script(ScriptCommand)
-        /// Run by the home of a channel; a read if its flags say so.
+        /// Run by the owner of a channel; a read if its flags say so.
         case message(MessageCommand)
         /// Run by the node.
         case session(SessionCommand)
@@ -57,8 +57,8 @@ package final class Command: Sendable {
     package let fullName: String
     /// How many arguments, the name included (and the container's); `-n` means at least `n`.
     package let arity: Int
-    /// The apply level that has brought it. It is refused while the cluster has a lower one.
-    package let level: UInt16
+    /// The feature version that has brought it. It is refused while the cluster has a lower one.
+    package let featureVersion: UInt16
     package let group: CommandGroup
     package let flags: CommandFlags
     package let categories: CommandCategories
@@ -67,7 +67,7 @@ package final class Command: Sendable {
     package let block: BlockOption?
     package let behavior: CommandBehavior
     package let traits: [CommandTrait]
-    let rights: CommandNeeds.Peculiarity
+    let permissions: CommandNeeds.Peculiarity
     package let splitting: Splitting?
     package let shardedUse: ShardedUse
     package let storeOperation: StorePlan.Operation?
@@ -81,7 +81,7 @@ package final class Command: Sendable {
     ///   - line: How the command is written, as a ``SyntaxLine``; a subcommand with its container.
     ///   - summary: What it does, in a sentence.
     ///   - since: See ``CommandDocumentation/since``.
-    ///   - group: Its family, which supplies the defaults of `categories` and `level`.
+    ///   - group: Its family, which supplies the defaults of `categories` and `featureVersion`.
     ///   - complexity: As `COMMAND DOCS` says it.
     ///   - flags: What is special about it.
     ///   - keys: What is done with its keys: see ``KeySpecification``.
@@ -89,13 +89,13 @@ package final class Command: Sendable {
     ///   - tips: What proxies may do with it (Redis: "Command tips"), with spaces between them.
     ///   - categories: Where Redis doesn't put it in those of its group; what follows from `flags` is added.
     ///   - arity: Where Redis allows other counts of arguments than the line says.
-    ///   - level: Where it has come with a later apply level than its group.
+    ///   - featureVersion: Where it has come with a later feature version than its group.
     ///   - deprecatedSince: The version of Redis that advises against it.
     ///   - replacedBy: What is to be used instead.
     ///   - differs: See ``CommandDocumentation/differs``.
     ///   - behavior: Its duration, reach, follower safety and keyspace events.
     ///   - traits: Any special treatment.
-    ///   - rights: The ACL permissions that `keys` can't express.
+    ///   - permissions: The ACL permissions that `keys` can't express.
     ///   - splitting: How a request with keys in several slots is merged; `nil` refuses it.
     ///   - sharded: What it does with a sharded stream.
     ///   - store: What a subcommand of `SCRIPT` or `FUNCTION` asks of the shards.
@@ -108,9 +108,9 @@ package final class Command: Sendable {
         _ line: String, _ summary: String, since: String, group: CommandGroup,
         complexity: String, flags: CommandFlags, keys: String = "", keyNotes: String? = nil,
         tips: String = "", categories: CommandCategories? = nil, arity: Int? = nil,
-        level: UInt16? = nil, deprecatedSince: String? = nil, replacedBy: String? = nil,
+        featureVersion: UInt16? = nil, deprecatedSince: String? = nil, replacedBy: String? = nil,
         differs: String? = nil, does behavior: CommandBehavior, traits: [CommandTrait] = [],
-        rights: CommandNeeds.Peculiarity = .none, splitting: Splitting? = nil,
+        permissions: CommandNeeds.Peculiarity = .none, splitting: Splitting? = nil,
         sharded: ShardedUse = .refused, store: StorePlan.Operation? = nil,
         index: IndexUse? = nil, body: Body, wholeBody: WholeBody? = nil, subcommands: [Command] = []
     ) {
@@ -118,12 +118,12 @@ package final class Command: Sendable {
         name = syntax.names[syntax.names.count - 1]
         fullName = syntax.names.joined(separator: "|")
         self.arity = arity ?? syntax.arity
-        self.level = level ?? group.level
+        self.featureVersion = featureVersion ?? group.featureVersion
         (self.group, self.flags) = (group, flags)
         self.categories = (categories ?? group.categories).union(.init(impliedBy: flags))
         self.keys = KeySpecification(syntax.keys, flags: keys, notes: keyNotes)
         block = BlockOption(of: syntax)
-        (self.behavior, self.traits, self.rights) = (behavior, traits, rights)
+        (self.behavior, self.traits, self.permissions) = (behavior, traits, permissions)
         (self.splitting, shardedUse, storeOperation) = (splitting, sharded, store)
         indexUse = index
         self.body = body

@@ -32,17 +32,17 @@ package enum CommandGroup: String, Sendable, CaseIterable {
         }
     }
 
-    /// The apply level that has brought the group.
-    var level: UInt16 {
+    /// The feature version that has brought the group.
+    var featureVersion: UInt16 {
         switch self {
-        case .list, .set, .sortedSet, .bitmap, .hyperloglog, .geo: ApplyLevel.collections
+        case .list, .set, .sortedSet, .bitmap, .hyperloglog, .geo: FeatureVersion.collections
         case .generic, .string, .hash, .stream, .connection, .transactions, .scripting, .lock,
             .rate,
             .cache, .server, .cluster:
-            ApplyLevel.first
-        case .pubsub: ApplyLevel.messages
-        case .json: ApplyLevel.json
-        case .search: ApplyLevel.search
+            FeatureVersion.first
+        case .pubsub: FeatureVersion.messages
+        case .json: FeatureVersion.json
+        case .search: FeatureVersion.search
         }
     }
 }

@@ -29,12 +29,13 @@ extension Command {
     /// The row of a container's `HELP`.
     package static func help(
         of container: String, since: String = "5.0.0",
-        _ group: CommandGroup = .server, level: UInt16? = nil,
+        _ group: CommandGroup = .server, featureVersion: UInt16? = nil,
         body: SessionCommand = .help
     ) -> Command {
         Command(
             "\(container) HELP", "Lists the subcommands.", since: since, group: group,
-            complexity: "O(1)", flags: [.loading, .stale], level: level, does: .server(.brief),
+            complexity: "O(1)", flags: [.loading, .stale], featureVersion: featureVersion,
+            does: .server(.brief),
             body: .session(body))
     }
 }

@@ -25,7 +25,7 @@ package struct OnceCommand: Sendable {
         since: "0.1.0", group: .transactions,
         complexity: "O(N) for N bytes of queued commands and of their replies.",
         flags: [.write, .denyOOM], keys: "OW insert", categories: [.once, .transaction],
-        does: .write(.long, .namedKeys, .none), traits: [.once], rights: .once,
+        does: .write(.long, .namedKeys, .none), traits: [.once], permissions: .once,
         body: .write(
             { _, _, _, _ throws(CommandError) in throw .onceOutsideTransaction },
             peek: { _, _, _, _ throws(CommandError) in throw .onceOutsideTransaction }))
@@ -65,10 +65,10 @@ package struct OnceCommand: Sendable {
         guard place.isPresent else { return false }
         let kept = keyspace.bytes(at: place)
         let keptHash = kept.littleEndian(UInt64.self, at: 1)
-        // The key may be older than the shard's level.
+        // The key may be older than the shard's feature version.
         guard
-            keptHash == hash(of: transaction, level: context.level)
-                || keptHash == hash(of: transaction, level: ApplyLevel.first)
+            keptHash == hash(of: transaction, featureVersion: context.featureVersion)
+                || keptHash == hash(of: transaction, featureVersion: FeatureVersion.first)
         else {
             throw CommandError("ONCEMISMATCH another transaction was done under this key")
         }
@@ -86,22 +86,23 @@ package struct OnceCommand: Sendable {
         _ context: inout ExecutionContext
     ) {
         var value = [version.rawValue]
-        value.append(littleEndian: hash(of: transaction, level: context.level))
+        value.append(littleEndian: hash(of: transaction, featureVersion: context.featureVersion))
         if reply.count <= Self.replyByteLimit { value.append(copying: reply) }
         var place = context.locate(key.span, in: keyspace)
         keyspace.setBytes(
             value.span, .once, of: key.span, at: &place, deadline: context.now + milliseconds)
     }
 
-    private func hash(of transaction: borrowing Request, level: UInt16) -> UInt64 {
-        let ignoresRights = level >= ApplyLevel.onceWithoutRights
+    private func hash(of transaction: borrowing Request, featureVersion: UInt16) -> UInt64 {
+        let ignoresPermissions = featureVersion >= FeatureVersion.onceWithoutPermissions
         var hash: UInt64 = 0
         for position in others {
             let word = transaction[position]
             let part: UInt64
             switch TransactionRequest.Queued(word) {
-            case .command?: part = ignoresRights ? Self.hash(asSent: word) : Keyspace.hash(of: word)
-            case .denied? where ignoresRights: part = word.littleEndian(UInt64.self, at: 1)
+            case .command?:
+                part = ignoresPermissions ? Self.hash(asSent: word) : Keyspace.hash(of: word)
+            case .denied? where ignoresPermissions: part = word.littleEndian(UInt64.self, at: 1)
             // What the node has answered may be another time of day.
             default: continue
             }
@@ -110,12 +111,12 @@ package struct OnceCommand: Sendable {
         return hash
     }
 
-    /// The hash of a queued command without the ``ScriptRights`` and ``ScriptSeed`` that the client's node has added.
+    /// The hash of a queued command without the ``ScriptPermissions`` and ``ScriptSeed`` that the client's node has added.
     static func hash(asSent word: Span<UInt8>) -> UInt64 {
         let bytes = word.extracting(1...)
         var frame = RequestFrame()
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
-            let sent = ScriptRights.removing(from: Request(bytes: bytes, frame: frame))
+            let sent = ScriptPermissions.removing(from: Request(bytes: bytes, frame: frame))
         else { return Keyspace.hash(of: word) }
         let original = [word[0]] + sent
         return Keyspace.hash(of: original.span)

@@ -14,7 +14,7 @@ import RESP
 ///                         · each watched key behind UInt64 index, UInt8 0 if it was absent, else 1 or 2 (`SpreadWatch`)
 ///                         · each queued command behind a 1, or its reply behind a 2; behind a 3 one that must not
 ///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5;
-///                           behind a 6, from level 10 on, UInt64 hash and reply of a command that the ACL has denied
+///                           behind a 6, from feature version 10 on, UInt64 hash and reply of a command that the ACL has denied
 /// ```
 package enum TransactionRequest {
     package enum Name: String, CaseIterable, Sendable {

@@ -9,7 +9,7 @@ struct KeyAccess: OptionSet, Sendable {
     static let both: KeyAccess = [.read, .write]
 }
 
-/// Which rights on keys and channels a command needs; from its row's ``KeySpecification``.
+/// Which permissions on keys and channels a command needs; from its row's ``KeySpecification``.
 package struct CommandNeeds: Sendable {
     package enum Peculiarity {
         case none
@@ -27,7 +27,7 @@ package struct CommandNeeds: Sendable {
         case writesAny
         /// It also reads its key, which holds the replies that it repeats.
         case once
-        /// With `CAPTURE`, it reads all keys with a prefix. ``Rights/check(setting:)`` covers their values.
+        /// With `CAPTURE`, it reads all keys with a prefix. ``UserPermissions/check(setting:)`` covers their values.
         case capture
         case publishes
         case subscribes
@@ -51,8 +51,8 @@ package struct CommandNeeds: Sendable {
             let reading: KeyAccess = flags.contains("access") ? .read : []
             return writes ? reading.union(.write) : reading
         }
-        access = (command.rights == .once ? .both : each.first ?? [], each.last ?? [])
-        peculiarity = command.flags.contains(.noAuth) ? .free : command.rights
+        access = (command.permissions == .once ? .both : each.first ?? [], each.last ?? [])
+        peculiarity = command.flags.contains(.noAuth) ? .free : command.permissions
     }
 
     /// What a request does with its key of this number, from 0. `start` words precede the command.

@@ -10,7 +10,8 @@ package enum UserCommands {
     package static let rows: [Command] = [
         Command(
             "ACL", "Commands about users and their rights.", since: "6.0.0", group: .server,
-            complexity: "Depends on the subcommand.", flags: [], arity: -2, level: ApplyLevel.users,
+            complexity: "Depends on the subcommand.", flags: [], arity: -2,
+            featureVersion: FeatureVersion.users,
             does: .server(.long), body: .session(.acl),
             subcommands: [
                 row(
@@ -59,7 +60,7 @@ package enum UserCommands {
         Command(
             "ACL " + line, summary, since: since, group: .server,
             complexity: "O(N) for N bytes of rules, or of the reply.",
-            flags: flags.union([.noScript, .loading, .stale]), level: ApplyLevel.users,
+            flags: flags.union([.noScript, .loading, .stale]), featureVersion: FeatureVersion.users,
             differs: differs, does: .server(.long), traits: traits, body: .session(.acl))
     }
 }

@@ -52,9 +52,9 @@ package enum UserReplies {
         for name in names { reply.bulk(name) }
     }
 
-    /// `ACL DRYRUN`, for a user with these rights; `nil`: all.
+    /// `ACL DRYRUN`, for a user with these permissions; `nil`: all.
     package static func dryRun(
-        _ whole: borrowing Request, _ rights: Rights?, into reply: inout ReplyWriter
+        _ whole: borrowing Request, _ permissions: UserPermissions?, into reply: inout ReplyWriter
     ) throws(CommandError) {
         var (bytes, work) = ([UInt8](), 0)
         var frame = RequestFrame()
@@ -70,7 +70,7 @@ package enum UserReplies {
         guard command.acceptsCount(request.count) else {
             throw .wrongArgumentCount(command.fullName)
         }
-        guard let denial = rights?.denial(of: request, row: row, work: &work) else {
+        guard let denial = permissions?.denial(of: request, row: row, work: &work) else {
             return reply.ok()
         }
         reply.bulk(denial.verdict(on: request, row: row))

@@ -4,7 +4,7 @@ package import Primitives
 package import Telemetry
 import Topology
 
-/// A proxy's control plane, in place of a ``HomeCore``: follows the metadata and the leaders, and decides whether the proxy may serve.
+/// A proxy's control plane, in place of a ``ControlPlaneCore``: follows the metadata and the leaders, and decides whether the proxy may serve.
 ///
 /// It polls every node, so one that hangs delays nothing. Seeds are dialed only while no member answers.
 package struct ProxyCore: Sendable {
@@ -31,7 +31,7 @@ package struct ProxyCore: Sendable {
 
     private let seeds: [PeerLink]
     private let timeoutMilliseconds: Int
-    private var directory = DirectoryState()
+    private var metadata = ClusterMetadata()
     private var liveness = NodeLiveness()
     /// What the event loop has been told.
     private var failed: (absent: [NodeID], isolated: [NodeID]) = ([], [])
@@ -65,14 +65,14 @@ package struct ProxyCore: Sendable {
         if isServing { return nil }
         let refused = (members + seeds).compactMap { refusal(by: $0) }.first
         if statuses.isEmpty, let refused { return refused }
-        if !directory.isFormed { return "the proxy has no cluster metadata yet" }
+        if !metadata.isFormed { return "the proxy has no cluster metadata yet" }
         if statuses.isEmpty { return "the proxy cannot reach any node's peer address" }
         return "the proxy's metadata is stale: no node with a quorum has confirmed it"
             + (refused.map { "; \($0)" } ?? "")
     }
 
     package func status(now: Instant) -> ProxyStatus {
-        let reachable = directory.nodes.keys.filter { isReachable($0, now: now) }
+        let reachable = metadata.nodes.keys.filter { isReachable($0, now: now) }
         var obstacles = obstacle.map { [$0] } ?? []
         var warnings = passwordWarnings.values
         for member in members where !reachable.contains(member.node) {
@@ -87,10 +87,10 @@ package struct ProxyCore: Sendable {
             }
         }
         return ProxyStatus(
-            obstacles: obstacles, warnings: warnings, epoch: directory.epoch,
+            obstacles: obstacles, warnings: warnings, epoch: metadata.epoch,
             reachableCount: reachable.count,
-            unreachableCount: directory.nodes.count - reachable.count,
-            leaderlessCount: directory.shards.keys.count { group in
+            unreachableCount: metadata.nodes.count - reachable.count,
+            leaderlessCount: metadata.shards.keys.count { group in
                 !(leaders[group].map { reachable.contains($0.leader) } ?? false)
             })
     }
@@ -142,13 +142,13 @@ package struct ProxyCore: Sendable {
         return refusal != nil && refusal != refusals[node]
     }
 
-    /// Handles a message that the event loop has addressed to its home.
+    /// Handles a message that the event loop has addressed to its control plane.
     package mutating func received(
         _ message: CoreMessage, now: Instant, into effects: inout [Effect]
     ) {
         if case .activity(let report) = message, let own = report.proxy { activity = own }
-        guard case .changeDirectory(let ticket, let wish) = message else { return }
-        let frame = ProxyRequest.change(ticket: ticket, wish).frame
+        guard case .changeMetadata(let ticket, let change) = message else { return }
+        let frame = ProxyRequest.change(ticket: ticket, change).frame
         guard frame.body.count <= changeByteLimit else {
             let text = "ERR the change is larger than \(changeByteLimit) bytes"
             return effects.append(.deliver(.parametersRefused(ticket: ticket, text)))
@@ -167,17 +167,17 @@ package struct ProxyCore: Sendable {
     ) throws(DecodingFailure) {
         switch try ProxyUpdate(decoding: body) {
         case .status(let status): take(status, from: node, now: now, into: &effects)
-        case .directory(let bytes):
-            follow(try DirectoryState(decoding: bytes), into: &effects)
+        case .metadata(let bytes):
+            follow(try ClusterMetadata(decoding: bytes), into: &effects)
             // Confirms this epoch, or announces one that appeared during the fetch.
             nextFetchAt = now
             poll(node, now: now, into: &effects)
         case .settings(let inherited):
-            guard directory.nodes[node] != nil else { return }
+            guard metadata.nodes[node] != nil else { return }
             settings[node] = inherited
             inheritSettings(into: &effects)
         case .passwordDiffers:
-            guard let member = directory.nodes[node] else { return }
+            guard let member = metadata.nodes[node] else { return }
             let text = "security.password differs between the proxy and the node at \(member.peer)"
             passwordWarnings[node] = text
             effects.append(.log(.warning, text))
@@ -191,11 +191,11 @@ package struct ProxyCore: Sendable {
     private mutating func take(
         _ status: ProxyUpdate.Status, from node: NodeID, now: Instant, into effects: inout [Effect]
     ) {
-        if status.isCurrent, status.epoch > directory.epoch, now >= nextFetchAt {
+        if status.isCurrent, status.epoch > metadata.epoch, now >= nextFetchAt {
             nextFetchAt = now.advanced(milliseconds: Self.pollMilliseconds)
-            send(.fetchDirectory, to: node, into: &effects)
+            send(.fetchMetadata, to: node, into: &effects)
         }
-        guard directory.nodes[node] != nil else { return }
+        guard metadata.nodes[node] != nil else { return }
         statuses[node] = status
         liveness.noteAnswer(from: node, isCurrent: status.isCurrent)
         reportFailures(into: &effects)
@@ -204,25 +204,25 @@ package struct ProxyCore: Sendable {
         }
         if !status.leaders.isEmpty { effects.append(.deliver(.leaderHints(status.leaders))) }
         let end = status.polledAt.advanced(milliseconds: timeoutMilliseconds)
-        guard status.isCurrent, status.epoch == directory.epoch, end > now else { return }
+        guard status.isCurrent, status.epoch == metadata.epoch, end > now else { return }
         freshUntil = max(freshUntil, end)
         mayExcuseStall = true
         guard !isServing else { return }
         isServing = true
-        effects.append(.log(.info, "proxy is ready: cluster \(directory.name)"))
+        effects.append(.log(.info, "proxy is ready: cluster \(metadata.name)"))
     }
 
-    private mutating func follow(_ state: DirectoryState, into effects: inout [Effect]) {
-        let isFirst = !directory.isCreated
-        guard state.epoch > directory.epoch, isFirst || state.clusterID == directory.clusterID
+    private mutating func follow(_ state: ClusterMetadata, into effects: inout [Effect]) {
+        let isFirst = !metadata.isCreated
+        guard state.epoch > metadata.epoch, isFirst || state.clusterID == metadata.clusterID
         else { return }
-        directory = state
+        metadata = state
         if isFirst {
             effects.append(.deliver(.cluster(state.clusterID)))
             // Seeds of another cluster are refused when they are dialed again.
             usesSeeds = false
         }
-        effects.append(.deliver(isFirst ? .usersAreCurrent(state) : .directory(state)))
+        effects.append(.deliver(isFirst ? .usersAreCurrent(state) : .metadata(state)))
         for node in settings.keys where state.nodes[node] == nil {
             settings[node] = nil
             inheritSettings(into: &effects)
@@ -231,7 +231,7 @@ package struct ProxyCore: Sendable {
     }
 
     private mutating func reportFailures(into effects: inout [Effect]) {
-        let members = directory.nodes.keys
+        let members = metadata.nodes.keys
         let found = (liveness.absent(of: members), liveness.isolated(of: members))
         guard found != failed else { return }
         failed = found
@@ -240,7 +240,7 @@ package struct ProxyCore: Sendable {
 
     /// A seed knows the proxy under another ID, and would count its activity twice.
     private func poll(_ node: NodeID, now: Instant, into effects: inout [Effect]) {
-        let isMember = directory.nodes[node] != nil
+        let isMember = metadata.nodes[node] != nil
         send(.poll(sentAt: now, isMember ? activity : nil), to: node, into: &effects)
     }
 
@@ -255,13 +255,13 @@ package struct ProxyCore: Sendable {
     }
 
     private var members: [PeerLink] {
-        directory.nodes.values.map {
+        metadata.nodes.values.map {
             PeerLink(node: $0.id, address: $0.peer, name: $0.addresses.name)
         }
     }
 
     private mutating func updateLinks(into effects: inout [Effect]) {
-        for node in refusals.keys where !usesSeeds && directory.nodes[node] == nil {
+        for node in refusals.keys where !usesSeeds && metadata.nodes[node] == nil {
             refusals[node] = nil
         }
         effects.append(.links(members: members, seeds: usesSeeds ? seeds : []))

@@ -5,7 +5,7 @@ package import Primitives
 
 /// A node's control plane for its proxies: publishes the metadata and the leaders, and proposes the proxies' changes.
 package struct ProxyHost: Sendable {
-    /// The home core addresses the outcomes of relayed changes to this loop number, which no event loop has.
+    /// The control plane addresses the outcomes of relayed changes to this loop number, which no event loop has.
     package static let loopNumber = -1
     /// For a proxy whose `security.password` is not this node's.
     package static var passwordWarning: PeerFrame { ProxyUpdate.passwordDiffers.frame }
@@ -27,37 +27,41 @@ package struct ProxyHost: Sendable {
 
     /// Handles the body of a proxy's control frame.
     package mutating func receive(
-        _ body: [UInt8], from proxy: NodeID, at host: String, home: inout HomeCore, now: Instant,
-        into effects: inout [HomeEffect]
+        _ body: [UInt8], from proxy: NodeID, at host: String, controlPlane: inout ControlPlaneCore,
+        now: Instant,
+        into effects: inout [ControlPlaneEffect]
     ) {
         guard let request = try? ProxyRequest(decoding: body, password: password) else {
-            return home.noteUnreadable()
+            return controlPlane.noteUnreadable()
         }
         switch request {
         case .poll(let sentAt, let activity):
             if let activity {
-                home.proxyTraffic.record(.init(id: proxy, host: host, activity: activity), now: now)
+                controlPlane.proxyTraffic.record(
+                    .init(id: proxy, host: host, activity: activity), now: now)
             }
             let isNew = subscribers[proxy] == nil
             if isNew {
-                refresh(from: home, now: now, into: &effects)
+                refresh(from: controlPlane, now: now, into: &effects)
                 effects.append(.frame(to: proxy, ProxyUpdate.settings(inherited).frame))
             }
             subscribers[proxy] = sentAt
-            let frame = status(of: home, isNew ? leaders.values : [], polledAt: sentAt, now: now)
+            let frame = status(
+                of: controlPlane, isNew ? leaders.values : [], polledAt: sentAt, now: now)
             effects.append(.frame(to: proxy, frame))
-        case .fetchDirectory:
-            effects.append(.frame(to: proxy, ProxyUpdate.directory(home.directory.encode()).frame))
-        case .change(let ticket, let wish):
+        case .fetchMetadata:
+            effects.append(
+                .frame(to: proxy, ProxyUpdate.metadata(controlPlane.metadata.encode()).frame))
+        case .change(let ticket, let change):
             lastTicket += 1
             changes[lastTicket] = (proxy, ticket)
-            home.change(
-                wish, ticket: lastTicket, for: .loop(Self.loopNumber), now: now, into: &effects)
+            controlPlane.change(
+                change, ticket: lastTicket, for: .loop(Self.loopNumber), now: now, into: &effects)
         }
     }
 
-    /// Passes on a message that the home core has posted to ``loopNumber``.
-    package mutating func relay(_ message: CoreMessage, into effects: inout [HomeEffect]) {
+    /// Passes on a message that the control plane has posted to ``loopNumber``.
+    package mutating func relay(_ message: CoreMessage, into effects: inout [ControlPlaneEffect]) {
         if case .parametersChanged(let ticket, let epoch, let count) = message {
             finish(ticket, into: &effects) { .changed(ticket: $0, epoch: epoch, count: count) }
         } else if case .parametersRefused(let ticket, let text) = message {
@@ -67,18 +71,20 @@ package struct ProxyHost: Sendable {
 
     /// Pushes new leaders and a new metadata epoch to all proxies.
     package mutating func publish(
-        from home: borrowing HomeCore, now: Instant, into effects: inout [HomeEffect]
+        from controlPlane: borrowing ControlPlaneCore, now: Instant,
+        into effects: inout [ControlPlaneEffect]
     ) {
-        if !subscribers.isEmpty { refresh(from: home, now: now, into: &effects) }
+        if !subscribers.isEmpty { refresh(from: controlPlane, now: now, into: &effects) }
     }
 
-    package mutating func linkLost(to proxy: NodeID, home: inout HomeCore) {
+    package mutating func linkLost(to proxy: NodeID, controlPlane: inout ControlPlaneCore) {
         subscribers[proxy] = nil
-        home.proxyTraffic.forget(proxy)
+        controlPlane.proxyTraffic.forget(proxy)
     }
 
     private mutating func finish(
-        _ ticket: UInt64, into effects: inout [HomeEffect], with update: (UInt64) -> ProxyUpdate
+        _ ticket: UInt64, into effects: inout [ControlPlaneEffect],
+        with update: (UInt64) -> ProxyUpdate
     ) {
         guard let change = changes[ticket] else { return }
         changes[ticket] = nil
@@ -86,33 +92,39 @@ package struct ProxyHost: Sendable {
     }
 
     private mutating func refresh(
-        from home: borrowing HomeCore, now: Instant, into effects: inout [HomeEffect]
+        from controlPlane: borrowing ControlPlaneCore, now: Instant,
+        into effects: inout [ControlPlaneEffect]
     ) {
         var changed: [LeaderHint] = []
-        for group in home.directory.shards.keys + home.directory.splits.values.map(\.child) {
-            guard let leader = home.leader(of: group) else { continue }
+        for group in controlPlane.metadata.shards.keys
+            + controlPlane.metadata.splits.values.map(\.child)
+        {
+            guard let leader = controlPlane.leader(of: group) else { continue }
             let hint = LeaderHint(group: group, term: leader.term, leader: leader.node)
             guard leaders[group] != hint else { continue }
             leaders[group] = hint
             changed.append(hint)
         }
-        if changed.isEmpty, epoch == home.directory.epoch { return }
-        epoch = home.directory.epoch
+        if changed.isEmpty, epoch == controlPlane.metadata.epoch { return }
+        epoch = controlPlane.metadata.epoch
         for (proxy, polledAt) in subscribers {
             effects.append(
-                .frame(to: proxy, status(of: home, changed, polledAt: polledAt, now: now)))
+                .frame(to: proxy, status(of: controlPlane, changed, polledAt: polledAt, now: now)))
         }
     }
 
     private func status(
-        of home: borrowing HomeCore, _ leaders: [LeaderHint], polledAt: Instant, now: Instant
+        of controlPlane: borrowing ControlPlaneCore, _ leaders: [LeaderHint], polledAt: Instant,
+        now: Instant
     ) -> PeerFrame {
         var status = ProxyUpdate.Status(
-            polledAt: polledAt, isCurrent: false, epoch: home.directory.epoch, leaders: leaders)
-        if home.standing == .serves, home.directory.isFormed,
-            let currentAt = home.progress.directoryCurrentAt
+            polledAt: polledAt, isCurrent: false, epoch: controlPlane.metadata.epoch,
+            leaders: leaders)
+        if controlPlane.standing == .serves, controlPlane.metadata.isFormed,
+            let currentAt = controlPlane.progress.metadataCurrentAt
         {
-            status.isCurrent = now.milliseconds(since: currentAt) < home.settings.behindMilliseconds
+            status.isCurrent =
+                now.milliseconds(since: currentAt) < controlPlane.settings.behindMilliseconds
         }
         return ProxyUpdate.status(status).frame
     }

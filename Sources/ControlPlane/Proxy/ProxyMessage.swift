@@ -5,19 +5,19 @@ import Primitives
 import Telemetry
 import Topology
 
-/// A proxy's control message to a node: the body of a ``FrameType/home`` frame on a proxy link.
+/// A proxy's control message to a node: the body of a ``FrameType/controlPlane`` frame on a proxy link.
 enum ProxyRequest: Sendable {
     /// Asks for a ``ProxyUpdate/status(_:)``. The first one on a link also subscribes to changes.
     /// Releases before 0.4.0 neither send nor read the activity.
     case poll(sentAt: Instant, ProxyActivity?)
-    case fetchDirectory
+    case fetchMetadata
     /// `CONFIG SET` or an ACL change, which the node proposes as its own.
-    case change(ticket: UInt64, DirectoryWish)
+    case change(ticket: UInt64, MetadataRequest)
 
     /// Wire format: append only.
     private enum Kind: UInt8 {
         case poll = 1
-        case fetchDirectory = 2
+        case fetchMetadata = 2
         case setParameters = 3
         case setUser = 4
         case removeUsers = 5
@@ -29,19 +29,19 @@ enum ProxyRequest: Sendable {
         bytes.append(littleEndian: number)
         bytes.append(littleEndian: UInt32(words.count))
         for word in words { bytes.append(sized: word) }
-        return PeerFrame(type: .home, body: bytes)
+        return PeerFrame(type: .controlPlane, body: bytes)
     }
 
     private var fields: (Kind, UInt64, [[UInt8]]) {
         switch self {
         case .poll(let sentAt, let activity):
             return (.poll, sentAt.nanoseconds, activity.map { [$0.encoded] } ?? [])
-        case .fetchDirectory: return (.fetchDirectory, 0, [])
+        case .fetchMetadata: return (.fetchMetadata, 0, [])
         case .change(let ticket, .parameters(let values)):
             let texts: [String] = values.flatMap { [$0.name, $0.value] }
             return (.setParameters, ticket, texts.map { Array($0.utf8) })
-        case .change(let ticket, .users(let wish)):
-            switch wish.kind {
+        case .change(let ticket, .users(let change)):
+            switch change.kind {
             case .set(let name, let rules): return (.setUser, ticket, [name.bytes] + rules)
             case .remove(let names): return (.removeUsers, ticket, names.map(\.bytes))
             }
@@ -61,7 +61,7 @@ enum ProxyRequest: Sendable {
         case .poll:
             let activity = words.isEmpty ? nil : try ProxyActivity(decoding: words[0])
             self = .poll(sentAt: Instant.zero.advanced(nanoseconds: number), activity)
-        case .fetchDirectory: self = .fetchDirectory
+        case .fetchMetadata: self = .fetchMetadata
         case .setParameters where words.count % 2 == 0:
             let texts = words.map { String(decoding: $0, as: UTF8.self) }
             let values = stride(from: 0, to: texts.count, by: 2).map {
@@ -69,11 +69,11 @@ enum ProxyRequest: Sendable {
             }
             self = .change(ticket: number, .parameters(values))
         case .setUser where !words.isEmpty:
-            let edit = UserWish.Kind.set(UserName(words[0]), rules: Array(words.dropFirst()))
-            self = .change(ticket: number, .users(UserWish(kind: edit, setting: password)))
+            let edit = UserRequest.Kind.set(UserName(words[0]), rules: Array(words.dropFirst()))
+            self = .change(ticket: number, .users(UserRequest(kind: edit, setting: password)))
         case .removeUsers:
-            let edit = UserWish.Kind.remove(words.map { UserName($0) })
-            self = .change(ticket: number, .users(UserWish(kind: edit, setting: password)))
+            let edit = UserRequest.Kind.remove(words.map { UserName($0) })
+            self = .change(ticket: number, .users(UserRequest(kind: edit, setting: password)))
         case .setParameters, .setUser, nil: throw DecodingFailure(what: "proxy request", offset: 0)
         }
     }
@@ -92,8 +92,8 @@ enum ProxyUpdate: Sendable {
     }
 
     case status(Status)
-    /// An encoded ``DirectoryState``.
-    case directory([UInt8])
+    /// An encoded ``ClusterMetadata``.
+    case metadata([UInt8])
     case changed(ticket: UInt64, epoch: UInt64, count: Int?)
     case refused(ticket: UInt64, String)
     /// Precedes the first status on a link.
@@ -104,7 +104,7 @@ enum ProxyUpdate: Sendable {
     /// Wire format: append only.
     private enum Kind: UInt8 {
         case status = 1
-        case directory = 2
+        case metadata = 2
         case changed = 3
         case refused = 4
         case settings = 5
@@ -121,8 +121,8 @@ enum ProxyUpdate: Sendable {
             bytes.append(littleEndian: status.epoch)
             bytes.append(littleEndian: UInt32(status.leaders.count))
             for leader in status.leaders { leader.encode(into: &bytes) }
-        case .directory(let state):
-            bytes.append(Kind.directory.rawValue)
+        case .metadata(let state):
+            bytes.append(Kind.metadata.rawValue)
             bytes.append(sized: state)
         case .changed(let ticket, let epoch, let count):
             bytes.append(Kind.changed.rawValue)
@@ -138,7 +138,7 @@ enum ProxyUpdate: Sendable {
             settings.encode(into: &bytes)
         case .passwordDiffers: bytes.append(Kind.passwordDiffers.rawValue)
         }
-        return PeerFrame(type: .home, body: bytes)
+        return PeerFrame(type: .controlPlane, body: bytes)
     }
 
     init(decoding bytes: [UInt8]) throws(DecodingFailure) {
@@ -153,7 +153,7 @@ enum ProxyUpdate: Sendable {
                 status.leaders.append(try LeaderHint(reading: &reader))
             }
             self = .status(status)
-        case .directory: self = .directory(try reader.readSized("metadata"))
+        case .metadata: self = .metadata(try reader.readSized("metadata"))
         case .changed:
             let ticket = try reader.read(UInt64.self, "ticket")
             let epoch = try reader.read(UInt64.self, "epoch")

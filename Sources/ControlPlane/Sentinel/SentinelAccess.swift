@@ -21,7 +21,7 @@ struct SentinelAccess {
     init(password: [UInt8]?) { self.password = password.map { PasswordDigest(of: $0) } }
 
     /// The limits on everything but a failover; `nil`: none. A user may always do what an anonymous client may.
-    var rights: Rights? { password == nil ? nil : login?.rights }
+    var permissions: UserPermissions? { password == nil ? nil : login?.permissions }
 
     /// - Returns: `false` if the connection's user was deleted.
     mutating func follow(_ users: UserTable?) -> Bool {
@@ -29,7 +29,7 @@ struct SentinelAccess {
         guard let login else { return true }
         guard let entry = users?.entries[login.user], entry.createdEpoch == login.createdEpoch
         else { return false }
-        self.login?.rights = entry.rights
+        self.login?.permissions = entry.permissions
         return true
     }
 
@@ -55,7 +55,7 @@ struct SentinelAccess {
         throws(CommandError)
     {
         let name = Array(command.rawValue.utf8)
-        var rights = rights
+        var permissions = permissions
         if command == .failover {
             guard let users else { throw .loadingUsers }
             guard let proven = login ?? users.login(as: .standard, password: given) else {
@@ -64,19 +64,21 @@ struct SentinelAccess {
                     "NOPERM SENTINEL FAILOVER needs the password of an ACL user with +sentinel|failover"
                 )
             }
-            rights = proven.rights
+            permissions = proven.permissions
         }
-        guard let rights else { return }
+        guard let permissions else { return }
         if let row = CommandTable.standard.row(named: name.span) {
             var work = 0
-            guard let denial = rights.denial(of: request, row: row, work: &work) else { return }
+            guard let denial = permissions.denial(of: request, row: row, work: &work) else {
+                return
+            }
             note(
                 AccessLog.Reason(denial),
-                denial.object(in: request, row: row), user: rights.user)
+                denial.object(in: request, row: row), user: permissions.user)
             throw denial.error(for: request, row: row)
         }
-        guard !rights.allows(sentinelCommand: command.rawValue) else { return }
-        note(.command, name, user: rights.user)
+        guard !permissions.allows(sentinelCommand: command.rawValue) else { return }
+        note(.command, name, user: permissions.user)
         throw CommandError(
             "NOPERM this user has no permissions to run the '\(command.rawValue)' command")
     }

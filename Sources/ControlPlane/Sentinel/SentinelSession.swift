@@ -79,7 +79,7 @@ package struct SentinelSession: ~Copyable {
 
     /// Applies the current ACLs. Called before requests are answered or events published.
     package mutating func follow(_ users: UserTable?) {
-        if !access.follow(users) || !subscriptions.areAllowed(by: access.rights) {
+        if !access.follow(users) || !subscriptions.areAllowed(by: access.permissions) {
             isClosing = true
         }
     }

@@ -16,8 +16,10 @@ struct SentinelSubscriptions {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    func areAllowed(by rights: Rights?) -> Bool {
-        entries.allSatisfy { rights?.allows(channel: $0.name, isPattern: $0.isPattern) ?? true }
+    func areAllowed(by permissions: UserPermissions?) -> Bool {
+        entries.allSatisfy {
+            permissions?.allows(channel: $0.name, isPattern: $0.isPattern) ?? true
+        }
     }
 
     mutating func add(_ names: [[UInt8]], arePatterns: Bool, into writer: inout ReplyWriter)

@@ -11,7 +11,7 @@ struct BitOperation {
         var setsFirstApart: Bool { self == .diff || self == .diff1 || self == .andor }
     }
 
-    /// The limits for one source and for all together below ``ApplyLevel/longCommands``.
+    /// The limits for one source and for all together below ``FeatureVersion/longCommands``.
     private static let sourceByteLimit = 64 << 20
     private static let totalByteLimit = 512 << 20
     private static let firstSource = 3

@@ -17,7 +17,7 @@ extension BitmapCommands {
             flags: [.write, .denyOOM], keys: "RW access update variable_flags",
             keyNotes: "Only SET and INCRBY change the key.",
             differs: "A written field must end within the maximum string size of 512 MiB.",
-            does: .write(.long, .namedKeys, .change("setbit", .string)), rights: .bitfield,
+            does: .write(.long, .namedKeys, .change("setbit", .string)), permissions: .bitfield,
             body: .write(bitfield, peek: peekBitfield, weigh: weighBitfield)),
         Command(
             "BITFIELD_RO key [<GET encoding offset> [GET encoding offset ...]]",

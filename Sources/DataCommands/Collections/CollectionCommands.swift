@@ -44,13 +44,14 @@ enum CollectionCommands {
             guard place.isPresent else {
                 return ScanRequest.answer(next: 0, found: [], into: &reply)
             }
-            let options = try ElementScanOptions(parsing: request, for: type, level: context.level)
+            let options = try ElementScanOptions(
+                parsing: request, for: type, featureVersion: context.featureVersion)
             guard options.withValues else { throw .syntax }
             let inlineWork = context.inlineWork
             var work = 0
             var found: [[UInt8]] = []
             let count = min(options.count, HashCommands.scanLimit)
-            let isShort = type == .set && context.level >= ApplyLevel.longCommands
+            let isShort = type == .set && context.featureVersion >= FeatureVersion.longCommands
             let start = isShort ? ShortCursor.setOrder(of: cursor) : cursor
             let end = keyspace.elements(at: place).scan(from: start, count: count) {
                 member, score in

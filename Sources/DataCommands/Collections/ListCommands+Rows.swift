@@ -23,7 +23,7 @@ extension ListCommands {
             "As `LMOVEM`, or waits for enough elements.",
             since: "8.10.0", group: .list, complexity: "O(N) for N elements moved.",
             flags: [.write, .denyOOM, .blocking, .handsOut], keys: "RW access delete, RW insert",
-            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            featureVersion: FeatureVersion.batchCommands, differs: Command.followsDocumentation,
             does: .write(.long, .namedKeys, .moveElement),
             body: .write(ListMove.body(isBlocking: true))),
         Command(
@@ -88,7 +88,7 @@ extension ListCommands {
             "Moves several elements from one list to another, and returns them in their new order.",
             since: "8.10.0", group: .list, complexity: "O(N) for N elements moved.",
             flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW insert",
-            level: ApplyLevel.batchCommands,
+            featureVersion: FeatureVersion.batchCommands,
             differs: Command.followsDocumentation + " A missing source always gives null.",
             does: .write(.long, .namedKeys, .moveElement),
             body: .write(ListMove.body(isBlocking: false), peek: ListMove.peek)),

@@ -14,7 +14,7 @@ enum MemberTTLCommands {
                 + " | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] \(memberList)",
             "Adds members to a set and sets when they expire.",
             since: "8.12.0", group: .set, complexity: complexity, flags: [.write, .denyOOM, .fast],
-            keys: "RW update", level: ApplyLevel.memberDeadlines,
+            keys: "RW update", featureVersion: FeatureVersion.memberDeadlines,
             differs: Command.followsDocumentation, does: .write(.brief, .namedKeys, .addMembers),
             body: .write(saddex, peek: peekSaddex)),
         expireRow("SEXPIRE", .seconds, isRelative: true),
@@ -28,7 +28,7 @@ enum MemberTTLCommands {
         Command(
             "SPERSIST key \(memberList)", "Removes the time to live of members of a set.",
             since: "8.12.0", group: .set, complexity: complexity, flags: [.write, .fast],
-            keys: "RW update", level: ApplyLevel.memberDeadlines,
+            keys: "RW update", featureVersion: FeatureVersion.memberDeadlines,
             differs: Command.followsDocumentation,
             does: .write(.brief, .namedKeys, .change("spersist", .set)),
             body: .write(ElementTTLs.persist(.member))),
@@ -52,7 +52,8 @@ enum MemberTTLCommands {
         return Command(
             "\(name) key \(argument) [condition: NX | XX | GT | LT] \(memberList)",
             "Sets \(text).", since: "8.12.0", group: .set, complexity: complexity,
-            flags: [.write, .denyOOM, .fast], keys: "RW update", level: ApplyLevel.memberDeadlines,
+            flags: [.write, .denyOOM, .fast], keys: "RW update",
+            featureVersion: FeatureVersion.memberDeadlines,
             differs: "\(Command.followsDocumentation) Refused when memory is full.",
             does: .write(.brief, .namedKeys, .memberDeadlines),
             body: .write(
@@ -126,7 +127,7 @@ enum MemberTTLCommands {
             "\(name) key \(memberList)", "Answers \(describe(unit, isRelative: isRelative).text).",
             since: "8.12.0", group: .set, complexity: complexity, flags: [.readonly, .fast],
             keys: "RO access", tips: isRelative ? "nondeterministic_output" : "",
-            level: ApplyLevel.memberDeadlines, differs: Command.followsDocumentation,
+            featureVersion: FeatureVersion.memberDeadlines, differs: Command.followsDocumentation,
             does: .read(.brief, .namedKeys, .follower),
             body: .read(time(unit, isRelative: isRelative)))
     }

@@ -61,7 +61,7 @@ enum PopCommands {
             try context.write(
                 keyspace.elements(at: place), at: positions, type == .list ? .without : .flat,
                 to: &reply)
-            if context.fault == .servedElementStays, context.waiter != nil { return }
+            if context.fault == .servedElementStays, context.blockedClient != nil { return }
             keyspace.removeElements(at: positions, at: &place)
         }
     }
@@ -122,7 +122,7 @@ enum PopCommands {
             guard try context.firstKey(of: .list, among: 1..<2, of: request, in: keyspace) != nil
             else {
                 if context.wait(for: .list, timeout) { return }
-                return context.waiter == nil ? reply.null() : reply.nullArray()
+                return context.blockedClient == nil ? reply.null() : reply.nullArray()
             }
             var target = try context.locate(request[2], of: .list, in: keyspace)
             var source = keyspace.locate(request[1], slot: context.slot, now: context.now)
@@ -136,7 +136,7 @@ enum PopCommands {
             }
             // It is added first, so that a list that is both source and target keeps its deadline.
             let position = to == .first ? 0 : keyspace.elements(at: target).count
-            if context.fault != .movedElementLost || context.waiter == nil {
+            if context.fault != .movedElementLost || context.blockedClient == nil {
                 keyspace.insert(element.span, at: position, ofList: request[2], at: &target)
             }
             source = keyspace.locate(request[1], slot: context.slot, now: context.now)
@@ -170,10 +170,10 @@ extension ExecutionContext {
     ) throws(CommandError) -> Int? {
         for index in indices {
             let key = request[index]
-            if waiter == nil {
+            if blockedClient == nil {
                 if try locate(key, of: type, in: keyspace).isPresent { return index }
             } else if shard.servedKey == nil
-                || shard.servedKey == WaiterQueue.hash(of: key, in: database),
+                || shard.servedKey == BlockedClientQueue.hash(of: key, in: database),
                 locate(key, in: keyspace).type == type
             {
                 return index

@@ -9,7 +9,7 @@ extension SortedSetCommands {
             "As `ZMOVE`, or waits for members.",
             since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .denyOOM, .blocking, .handsOut], keys: "RW access delete, RW update",
-            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            featureVersion: FeatureVersion.batchCommands, differs: Command.followsDocumentation,
             does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
             body: .write(SortedSetMove.body(isBlocking: true))),
         Command(
@@ -123,7 +123,7 @@ extension SortedSetCommands {
             "Moves members with their scores from one sorted set to another, and returns them.",
             since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW update",
-            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            featureVersion: FeatureVersion.batchCommands, differs: Command.followsDocumentation,
             does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
             body: .write(SortedSetMove.body(isBlocking: false), peek: SortedSetMove.peek)),
         Command(
@@ -134,7 +134,7 @@ extension SortedSetCommands {
             "Moves named members with their scores from one sorted set to another, and returns them.",
             since: "8.12.0", group: .sortedSet, complexity: "O(log N) for each member.",
             flags: [.write, .denyOOM, .handsOut], keys: "RW access delete, RW update",
-            level: ApplyLevel.batchCommands, differs: Command.followsDocumentation,
+            featureVersion: FeatureVersion.batchCommands, differs: Command.followsDocumentation,
             does: .write(.long, .namedKeys, .moveMember("zrem", "zadd", .sortedSet)),
             body: .write(MemberMove.body)),
         Command(

@@ -13,7 +13,7 @@ struct Sorter {
         var element: Range<Int>
     }
 
-    /// The most bytes of elements, key names and values that one command may work on below ``ApplyLevel/longCommands``.
+    /// The most bytes of elements, key names and values that one command may work on below ``FeatureVersion/longCommands``.
     static let byteLimit = 64 << 20
     /// What a value counts for against the expansion limit, beside its bytes.
     private static let valueOverheadByteCount = 8

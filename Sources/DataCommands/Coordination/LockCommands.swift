@@ -8,7 +8,7 @@ import RESP
 enum LockCommands {
     /// The most that the holders of a lock may take, since each change writes all of them.
     private static let lockByteLimit = 1 << 20
-    private static let waiterLimit = 65_536
+    private static let blockedClientLimit = 65_536
 
     // MARK: Acquire
 
@@ -17,7 +17,7 @@ enum LockCommands {
         var place = context.locate(request[1], in: keyspace)
         guard place.type == nil || place.type == .lock else {
             // Who waits already goes on waiting until the key is free.
-            guard context.waiter != nil else { throw .wrongType }
+            guard context.blockedClient != nil else { throw .wrongType }
             return try waitOrGiveUp(arguments, &context, &reply)
         }
         var lock = liveHolders(at: place, keyspace, &context)
@@ -27,7 +27,7 @@ enum LockCommands {
             lock.setEnd(end, of: own)
             reply.integer(Int64(own.token))
         } else {
-            guard context.shard.waitersAhead == 0, holders.haveRoom(arguments.limit) else {
+            guard context.shard.blockedClientsAhead == 0, holders.haveRoom(arguments.limit) else {
                 return try waitOrGiveUp(arguments, &context, &reply)
             }
             guard lock.byteCount(with: request[2]) <= lockByteLimit else {
@@ -48,8 +48,9 @@ enum LockCommands {
         guard context.mayWait, let milliseconds = arguments.waitMilliseconds else {
             return reply.null()
         }
-        guard context.waiter != nil || context.shard.waitersAhead < waiterLimit else {
-            throw CommandError("ERR \(waiterLimit) clients wait for this lock: no more can")
+        guard context.blockedClient != nil || context.shard.blockedClientsAhead < blockedClientLimit
+        else {
+            throw CommandError("ERR \(blockedClientLimit) clients wait for this lock: no more can")
         }
         // All in one line: who comes later isn't tried while the first one can't have the lock.
         context.report.wait = CommandReport.Wait(milliseconds: milliseconds, request: nil, line: 0)
@@ -60,13 +61,13 @@ enum LockCommands {
         keyspace, request, context, reply throws(CommandError) in
         let place = context.locate(request[1], in: keyspace)
         // Most locks are free, and then only the log can say who gets it.
-        guard place.isPresent || context.shard.waitersAhead > 0 else { return false }
+        guard place.isPresent || context.shard.blockedClientsAhead > 0 else { return false }
         let arguments = try LockArguments(parsing: request)
         guard !place.isPresent || place.type == .lock else { throw .wrongType }
         let lock = liveHolders(at: place, keyspace, &context)
         let holders = lock.summary(for: request[2])
         guard holders.own == nil, !context.report.sawUncertainDeadline,
-            context.shard.waitersAhead > 0 || !holders.haveRoom(arguments.limit),
+            context.shard.blockedClientsAhead > 0 || !holders.haveRoom(arguments.limit),
             arguments.waitMilliseconds == nil || !context.mayWait
         else { return false }
         reply.null()
@@ -159,7 +160,7 @@ enum LockCommands {
             reply.integer(max(holder.end - context.present, 0))
         }
         reply.bulk("waiting")
-        reply.integer(context.shard.waitersAhead)
+        reply.integer(context.shard.blockedClientsAhead)
     }
 
     // MARK: Holders

@@ -11,7 +11,7 @@ enum DumpCommands {
             "DUMP key", "Answers a key's value in the format that RESTORE takes.",
             since: "2.6.0", group: .generic, complexity: "O(N) for a value of N bytes.",
             flags: [.readonly], keys: "RO access", tips: "nondeterministic_output",
-            level: ApplyLevel.collections,
+            featureVersion: FeatureVersion.collections,
             differs: """
                 Writes the Redis 7.0 format, uncompressed. The payload omits consumers' active \
                 times, `IDMP` counters, and the time at which a cached value becomes stale. \
@@ -30,7 +30,7 @@ enum DumpCommands {
             "Makes a key of what DUMP has answered.",
             since: "2.6.0", group: .generic, complexity: "O(N log N) for a value of N elements.",
             flags: [.write, .denyOOM], keys: "OW update", categories: [.keyspace, .dangerous],
-            level: ApplyLevel.collections,
+            featureVersion: FeatureVersion.collections,
             differs: """
                 Accepts Redis 8.12's sets with member TTLs, and payloads from Redis up to 8.8 and \
                 Valkey up to 9.1, except arrays and module values other than JSON. It always \
@@ -43,7 +43,7 @@ enum DumpCommands {
             body: .write(restore, weigh: weighRestore)),
     ]
 
-    /// The most bytes of a value below ``ApplyLevel/longCommands``.
+    /// The most bytes of a value below ``FeatureVersion/longCommands``.
     private static let byteLimit = ExecutionContext.madeByteLimit / workPerByte
     /// No reply is longer.
     private static let dumpByteLimit = 1 << 30
@@ -121,7 +121,8 @@ enum DumpCommands {
         var value = RDBValue(byteLimit: sampleByteCount)
         var reader = RDBReader(payload.extracting(droppingLast: RDBFooter.byteCount))
         do throws(CommandError) {
-            let type = try RDBType(reader.byte(), version: version, level: context.level)
+            let type = try RDBType(
+                reader.byte(), version: version, featureVersion: context.featureVersion)
             try value.read(type, from: &reader)
         } catch {
             guard value.isOverLimit else { return 0 }
@@ -171,14 +172,15 @@ enum DumpCommands {
         let version = try RDBFooter.check(payload, verifiesChecksum: verifiesChecksum)
         var reader = RDBReader(payload.extracting(droppingLast: RDBFooter.byteCount))
         do throws(CommandError) {
-            let type = try RDBType(reader.byte(), version: version, level: context.level)
+            let type = try RDBType(
+                reader.byte(), version: version, featureVersion: context.featureVersion)
             try value.read(type, from: &reader)
         } catch {
             // Neither the error nor the work that is counted may depend on the inline limit.
             if inlineLimit < limit, value.isOverLimit || value.byteCount == inlineLimit {
                 try context.willWork(.max)
             }
-            if value.isOverLimit, context.level >= ApplyLevel.scriptAdmission,
+            if value.isOverLimit, context.featureVersion >= FeatureVersion.scriptAdmission,
                 context.scriptMemoryLeft <= limit
             {
                 // The script is aborted, or runs again under a grant.

@@ -3,7 +3,7 @@ import Commands
 /// The cells that a search reads: the product of up to three columns and up to three rows of one grid.
 ///
 /// The grid and the order of the cells decide the order of an unsorted reply, and which members `ANY` finds and
-/// stores. So the thresholds are those of Redis, and a change needs a new apply level.
+/// stores. So the thresholds are those of Redis, and a change needs a new feature version.
 struct GeoCover {
     /// Half the width of the map, in meters.
     private static let halfEquator = 20037726.37

@@ -4,7 +4,7 @@ import Commands
 ///
 /// Those of the C library differ in the last bit between versions and processors, so replicas would store different
 /// distances. These use only operations that IEEE 754 defines exactly. They work with about 68 bits, so the result is nearly
-/// always the nearest `Double`. A change to any result needs a new apply level.
+/// always the nearest `Double`. A change to any result needs a new feature version.
 enum Trigonometry {
     private static let halfPi = Wide(0x1.921fb54442d18p0, 0x1.1a62633145c07p-54)
     private static let rowsPerRadian = 128.0

@@ -146,7 +146,7 @@ extension HashCommands {
 
     static let hsetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.now, level: context.level)
+            parsing: request, .hsetex, now: context.now, featureVersion: context.featureVersion)
         var place = try context.locateHash(of: request, in: keyspace)
         guard allows(options, request, place, keyspace, &context) else { return reply.integer(0) }
         for index in options.names {
@@ -171,7 +171,7 @@ extension HashCommands {
 
     static let peekHsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.present, level: context.level)
+            parsing: request, .hsetex, now: context.present, featureVersion: context.featureVersion)
         let place = try context.locateHash(of: request, in: keyspace)
         if allows(options, request, place, keyspace, &context) { return false }
         reply.integer(0)

@@ -14,7 +14,8 @@ extension HashCommands {
         guard place.isPresent else {
             return ScanRequest.answer(next: 0, found: [], into: &reply)
         }
-        let options = try ElementScanOptions(parsing: request, for: .hash, level: context.level)
+        let options = try ElementScanOptions(
+            parsing: request, for: .hash, featureVersion: context.featureVersion)
         let inlineWork = context.inlineWork
         var work = 0
         var found: [[UInt8]] = []
@@ -91,7 +92,9 @@ extension HashCommands {
             try ScriptWalks.willPass(fieldCount, unitsEach: 2, &context)
             return true
         }
-        guard context.isReplyKept, context.level >= ApplyLevel.scripts else { return false }
+        guard context.isReplyKept, context.featureVersion >= FeatureVersion.scripts else {
+            return false
+        }
         try context.willWork(fieldCount * 8)
         context.report.work += fieldCount * 8
         return true

@@ -40,5 +40,5 @@ enum HyperLogLog {
 }
 
 extension CommandError {
-    static let damagedHyperLogLog = CommandError("INVALIDOBJ Corrupted HLL object detected")
+    static let corruptHyperLogLog = CommandError("INVALIDOBJ Corrupted HLL object detected")
 }

@@ -4,7 +4,7 @@ import RESP
 
 /// The commands that estimate how many different elements there are.
 enum HyperLogLogCommands {
-    /// The most work for the keys of one request below ``ApplyLevel/longCommands``: that of about 10,000 full HyperLogLogs.
+    /// The most work for the keys of one request below ``FeatureVersion/longCommands``: that of about 10,000 full HyperLogLogs.
     private static let unionWorkLimit = 256 << 20
     /// From so many elements on, a table of all registers is faster than sorting.
     private static let sortedElementLimit = 512

@@ -23,7 +23,7 @@ struct RegisterHistogram {
         sum += total * Self.sigma(count(of: 0) / total)
         guard (highest + 1..<64).allSatisfy({ count(of: $0) == 0 }),
             let estimate = Int64(exactly: (Self.alpha * total * total / sum).rounded())
-        else { throw .damagedHyperLogLog }
+        else { throw .corruptHyperLogLog }
         return estimate
     }
 

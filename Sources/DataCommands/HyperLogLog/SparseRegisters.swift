@@ -29,19 +29,19 @@ enum SparseRegisters {
             offset += 1
             var count = Int(code & (code < 0x80 ? 63 : 3))
             if code >> 6 == 1 {
-                guard offset < string.count else { throw .damagedHyperLogLog }
+                guard offset < string.count else { throw .corruptHyperLogLog }
                 count = count << 8 | Int(string[offset])
                 offset += 1
             }
             let end = index + count + 1
-            guard end <= Register.count else { throw .damagedHyperLogLog }
+            guard end <= Register.count else { throw .corruptHyperLogLog }
             body(
                 Run(
                     registers: index..<end, value: code < 0x80 ? 0 : code >> 2 & 31 + 1,
                     bytes: start..<offset))
             index = end
         }
-        guard index == Register.count else { throw .damagedHyperLogLog }
+        guard index == Register.count else { throw .corruptHyperLogLog }
     }
 
     /// Raises each of `values` to that of its register in `string`.
@@ -59,7 +59,7 @@ enum SparseRegisters {
     ///   - string: A sparse HyperLogLog.
     ///   - registers: In the order of their indices; of those with the same index, the highest value first.
     /// - Returns: `nil` when no register is raised.
-    /// - Throws: When `string` is damaged.
+    /// - Throws: When `string` is corrupt.
     static func raising(_ string: Span<UInt8>, to registers: [Register]) throws(CommandError)
         -> [UInt8]?
     {

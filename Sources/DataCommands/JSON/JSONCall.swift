@@ -79,10 +79,10 @@ struct JSONCall {
         at index: Int, of request: borrowing Request, _ context: inout ExecutionContext
     ) throws(CommandError) -> JSONPath {
         guard index < request.count else { return .legacyRoot }
-        let (text, level) = (request[index], context.level)
+        let (text, featureVersion) = (request[index], context.featureVersion)
         return try run(&context) { meter throws(JSONError) in
             try meter.charge(min(text.count, JSONLimits.pathByteCount) * JSONPath.workPerByte)
-            return try JSONPath(parsing: text, level: level)
+            return try JSONPath(parsing: text, featureVersion: featureVersion)
         }
     }
 
@@ -91,7 +91,7 @@ struct JSONCall {
         pathsAt indices: some Sequence<Int>, of request: borrowing Request,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
-        guard context.level >= ApplyLevel.pathFilters else { return }
+        guard context.featureVersion >= FeatureVersion.pathFilters else { return }
         var byteCount = 0
         for index in indices {
             guard request[index].count <= JSONLimits.pathByteCount else {

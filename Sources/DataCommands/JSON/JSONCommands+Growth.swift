@@ -48,7 +48,8 @@ extension JSONCommands {
             try document.meter.charge(request[keyIndex + 1].count * JSONPath.workPerByte)
             try document.meter.admit(byteCount: document.text.count)
             let targets = try document.targets(
-                of: JSONPath(parsing: request[keyIndex + 1], level: context.level))
+                of: JSONPath(parsing: request[keyIndex + 1], featureVersion: context.featureVersion)
+            )
             let matchCount = targets.existing.count + targets.parents.count
             return min(max(0, matchCount - 1) * byteCountPerMatch, JSONLimits.byteCount)
         } catch {

@@ -119,7 +119,7 @@ extension JSONCommands {
             let path = try call.path(at: index + 1, of: request, &context)
             let isLarge =
                 request[index + 2].count >= JSONPrecheck.minimumByteCount
-                && context.level >= ApplyLevel.pathFilters
+                && context.featureVersion >= FeatureVersion.pathFilters
             let small = isLarge ? nil : try call.value(request[index + 2], &context)
             if staged.last.map({ request[$0.keyIndex].equals(request[index]) }) != true {
                 let place = try context.locate(request[index], of: .json, in: keyspace)

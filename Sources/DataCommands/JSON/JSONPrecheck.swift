@@ -7,7 +7,7 @@ import RESP
 /// Checks the path and the nesting of a large request before its values are parsed.
 ///
 /// It refuses only requests that would fail anyway, and has its own meter, so that it uses none of their work limit.
-/// A request with two faults may get the other error, so the checks depend on the apply level.
+/// A request with two faults may get the other error, so the checks depend on the feature version.
 enum JSONPrecheck {
     /// Parsing a smaller request takes a few milliseconds at most.
     @inline(__always) static var minimumByteCount: Int { 256 << 10 }
@@ -16,7 +16,7 @@ enum JSONPrecheck {
     static func check(document text: Span<UInt8>, _ context: borrowing ExecutionContext)
         throws(CommandError)
     {
-        if context.level >= ApplyLevel.pathFilters { _ = try depth(of: text) }
+        if context.featureVersion >= FeatureVersion.pathFilters { _ = try depth(of: text) }
     }
 
     /// For `COMMAND key [path] value …`, whose value is not stored as it is.
@@ -84,7 +84,8 @@ enum JSONPrecheck {
     private static func applies(
         to request: borrowing Request, _ context: borrowing ExecutionContext
     ) -> Bool {
-        request.bytes.count >= minimumByteCount && context.level >= ApplyLevel.pathFilters
+        request.bytes.count >= minimumByteCount
+            && context.featureVersion >= FeatureVersion.pathFilters
     }
 
     private static func depth(of text: Span<UInt8>) throws(CommandError) -> Int {

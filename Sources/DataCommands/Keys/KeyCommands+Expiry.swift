@@ -92,7 +92,7 @@ extension KeyCommands {
     }
 
     static let expiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let wraps = context.level < ApplyLevel.largestExpireTime
+        let wraps = context.featureVersion < FeatureVersion.largestExpireTime
         answer(keyspace, request, &context, &reply) { deadline, _ in
             wraps ? (deadline &+ 500) / 1000 : deadline / 1000 + (deadline % 1000 + 500) / 1000
         }

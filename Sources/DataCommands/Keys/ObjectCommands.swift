@@ -38,14 +38,16 @@ enum ObjectCommands {
         if place.isPresent { reply.integer(1) } else { reply.null() }
     }
 
-    /// `OBJECT IDLETIME` and `OBJECT FREQ`. Below their level `ONCE` may keep the reply, which all replicas must agree on.
+    /// `OBJECT IDLETIME` and `OBJECT FREQ`. Below their feature version `ONCE` may keep the reply, which all replicas must agree on.
     private static func use(
         formerError: String, _ number: @escaping @Sendable (KeyUse, Int64, HalfLife) -> UInt32
     ) -> ReadBody {
         { keyspace, request, context, reply throws(CommandError) in
             let place = context.inspect(request[2], in: keyspace)
             guard place.isPresent else { return reply.null() }
-            guard context.level >= ApplyLevel.collections else { throw CommandError(formerError) }
+            guard context.featureVersion >= FeatureVersion.collections else {
+                throw CommandError(formerError)
+            }
             reply.integer(Int(number(keyspace.use(at: place), context.present, keyspace.halfLife)))
         }
     }

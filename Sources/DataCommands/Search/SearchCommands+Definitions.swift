@@ -11,7 +11,8 @@ extension SearchCommands {
         let slot = try context.slotOfIndexes()
         try context.willDo(
             commonWork: workOfDefinition(request) + IndexChanges.workOfCatalog(keyspace))
-        let definition = try IndexChanges.definition(of: request, level: context.level)
+        let definition = try IndexChanges.definition(
+            of: request, featureVersion: context.featureVersion)
         guard keyspace.catalogEntry(named: definition.name) == nil else { throw .indexExists }
         guard
             keyspace.indexedPrefixCount + definition.prefixes.count <= SearchLimits.totalPrefixCount
@@ -26,7 +27,8 @@ extension SearchCommands {
 
     static let weighCreate: WeighBody = { keyspace, request, context in
         guard keyspace.catalogEntry(named: request.copy(1)) == nil,
-            let definition = try? IndexChanges.definition(of: request, level: context.level)
+            let definition = try? IndexChanges.definition(
+                of: request, featureVersion: context.featureVersion)
         else { return 0 }
         return keyspace.estimatedByteCount(of: definition, seed: context.seed)
             + keyspace.unbuiltIndexByteCount
@@ -37,7 +39,7 @@ extension SearchCommands {
         try context.willDo(
             commonWork: workOfDefinition(request) + 1024 * index.definition.words.count
                 + IndexChanges.workOfCatalog(keyspace))
-        let definition = try altered(index, by: request, level: context.level)
+        let definition = try altered(index, by: request, featureVersion: context.featureVersion)
         keyspace.removeCatalogEntry(named: definition.name)
         try addIndex(definition, to: &keyspace, in: try context.slotOfIndexes(), seed: context.seed)
         reply.ok()
@@ -45,7 +47,8 @@ extension SearchCommands {
 
     static let weighAlter: WeighBody = { keyspace, request, context in
         guard let index = keyspace.searchIndex(named: request.copy(1)),
-            let definition = try? altered(index, by: request, level: context.level)
+            let definition = try? altered(
+                index, by: request, featureVersion: context.featureVersion)
         else { return 0 }
         let replaced =
             index.isBuilt ? index.byteCount : max(index.byteCount, index.estimatedByteCount)
@@ -119,13 +122,16 @@ extension SearchCommands {
 
     // MARK: Helpers
 
-    private static func altered(_ index: SearchIndex, by request: borrowing Request, level: UInt16)
+    private static func altered(
+        _ index: SearchIndex, by request: borrowing Request, featureVersion: UInt16
+    )
         throws(CommandError)
         -> IndexDefinition
     {
         try IndexChanges.checkSize(of: request)
         do {
-            return try index.definition.altered(by: Array(request.words[2...]), level: level)
+            return try index.definition.altered(
+                by: Array(request.words[2...]), featureVersion: featureVersion)
         } catch {
             throw CommandError(error)
         }

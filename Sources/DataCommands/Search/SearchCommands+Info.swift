@@ -19,7 +19,7 @@ extension SearchCommands {
         _ = try SearchCall(index, needsAllKeys: isReplicated, in: keyspace, &context)
         let definition = index.definition
         context.report.add(commonWork: 1024 + 64 * definition.words.count)
-        let isPositional = context.level >= ApplyLevel.searchCompatibility
+        let isPositional = context.featureVersion >= FeatureVersion.searchCompatibility
         reply.map(isPositional ? 26 + (definition.stopWords == nil ? 0 : 1) : 11)
         reply.simple("index_name")
         reply.bulk(definition.name)

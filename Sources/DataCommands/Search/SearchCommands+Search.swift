@@ -19,7 +19,7 @@ extension SearchCommands {
         let index = try context.index(
             of: request, in: keyspace, else: .noSuchIndex(request.copy(1)))
         let (definition, now) = (index.definition, context.now)
-        if context.level >= ApplyLevel.searchCompatibility,
+        if context.featureVersion >= FeatureVersion.searchCompatibility,
             request[2].count > SearchLimits.queryByteCount
         {
             throw CommandError(SearchError.queryTooLong)
@@ -32,7 +32,8 @@ extension SearchCommands {
         let search: SearchRequest
         do throws(SearchError) {
             search = try SearchRequest(
-                words: words, for: definition, level: context.level, distance: distance)
+                words: words, for: definition, featureVersion: context.featureVersion,
+                distance: distance)
         } catch {
             throw CommandError(error)
         }

@@ -255,7 +255,7 @@ enum PartitionRequests {
             return reply.integer(1)
         }
         // One of those who wait for the same is going to take it.
-        let group = WaiterQueue.hash(of: request[options.groupIndex], in: .sharded)
+        let group = BlockedClientQueue.hash(of: request[options.groupIndex], in: .sharded)
         let line = group ^ UInt64(bitPattern: options.claimedIdleTime ?? 0) | 1
         context.waitOrGiveUp(options.waitMilliseconds, &reply, line: line)
     }

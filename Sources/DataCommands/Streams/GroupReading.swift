@@ -198,7 +198,8 @@ struct GroupReading {
                         from: group, to: consumer, limit: options.count - claimed.count,
                         byteLimit: Self.newByteLimit, &budget,
                         mayWait: context.mayWait && options.waitMilliseconds != nil,
-                        rotatesRetries: context.level >= ApplyLevel.fairRetries, now: now,
+                        rotatesRetries: context.featureVersion >= FeatureVersion.fairRetries,
+                        now: now,
                         work: &work)
                     context.report.add(commonWork: work)
                 } else {

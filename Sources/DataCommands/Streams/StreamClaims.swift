@@ -173,7 +173,7 @@ extension ExecutionContext {
     /// The latest delivery time of an entry that has been idle for `idleTime`. A stream that was borrowed, moved or restored can have
     /// delivery times that this shard's clock has not reached.
     func latestDelivery(idleFor idleTime: Int64, at time: Int64) -> Int64 {
-        if idleTime <= 0, level >= ApplyLevel.idleFromZero { return .max }
+        if idleTime <= 0, featureVersion >= FeatureVersion.idleFromZero { return .max }
         let (latest, hasOverflowed) = time.subtractingReportingOverflow(idleTime)
         return hasOverflowed ? .max : latest
     }

@@ -8,7 +8,8 @@ extension StreamCommands {
     // MARK: Hot path
 
     static let xreadgroup: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try StreamReadOptions(parsing: request, .xreadgroup, level: context.level)
+        let options = try StreamReadOptions(
+            parsing: request, .xreadgroup, featureVersion: context.featureVersion)
         guard options.keys.count > 1 else {
             var reading = CollectionOfOne(
                 try GroupReading(request, options, key: options.keys.lowerBound, keyspace, &context)
@@ -49,7 +50,7 @@ extension StreamCommands {
     static let peekXreadgroup: PeekBody = {
         keyspace, request, context, reply throws(CommandError) in
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
-        if options.hasTotals, context.level < ApplyLevel.batchCommands { return false }
+        if options.hasTotals, context.featureVersion < FeatureVersion.batchCommands { return false }
         let readings = try groupReadings(request, options, keyspace, &context)
         let consumer = request[options.groupIndex + 1]
         for reading in readings
@@ -103,7 +104,7 @@ extension StreamCommands {
         guard servedCount > 0 else {
             // Who wants old entries too may be served before those that are ahead.
             let line =
-                WaiterQueue.hash(of: request[options.groupIndex], in: .sharded)
+                BlockedClientQueue.hash(of: request[options.groupIndex], in: .sharded)
                 ^ (options.claimedIdleTime.map { SplitMix64.mix(UInt64($0) + 1) } ?? 0)
             return context.waitOrGiveUp(options.waitMilliseconds, &reply, line: line)
         }

@@ -13,8 +13,8 @@ extension StreamCommands {
             throw .relayedRuleInScript
         }
         let present = place.isPresent ? keyspace[keyspace.findStream(at: place)].capture : nil
-        if settings.capture != present, let rights = ScriptRights.bytes(in: request[0]) {
-            try Rights(decoding: rights).check(setting: settings.capture)
+        if settings.capture != present, let permissions = ScriptPermissions.bytes(in: request[0]) {
+            try UserPermissions(decoding: permissions).check(setting: settings.capture)
         }
         if place.isPresent, settings.hasOptions {
             let backlog = keyspace[keyspace.findStream(at: place)].backlogToSort(request, settings)
@@ -24,11 +24,13 @@ extension StreamCommands {
         let stream = keyspace.findStream(at: place)
         if settings.capture != present {
             let hasGap =
-                context.level >= ApplyLevel.captureGaps && keyspace[stream].mayHaveLostSequence
+                context.featureVersion >= FeatureVersion.captureGaps
+                && keyspace[stream].mayHaveLostSequence
             keyspace.setCapture(settings.capture, of: stream)
             if hasGap, context.mayWait {
                 // The gap is reported once every shard has the rule.
-                keyspace.noteRestore(of: stream, now: context.now, level: context.level)
+                keyspace.noteRestore(
+                    of: stream, now: context.now, featureVersion: context.featureVersion)
             } else if hasGap {
                 keyspace.skipSequence(of: stream, now: context.now)
                 keyspace.appendGap(to: stream, now: context.now)
@@ -62,8 +64,8 @@ extension StreamCommands {
     /// Everything is set like that: each worker may say it when it starts.
     static let peekStreamSet: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let place = try context.locate(request[1], of: .stream, in: keyspace)
-        // The shard may reach the level of an unknown option with this very entry.
-        if context.level < ApplyLevel.streamOptions,
+        // The shard may reach the feature version of an unknown option with this very entry.
+        if context.featureVersion < FeatureVersion.streamOptions,
             (try? Self.settings(of: request, at: place, in: keyspace, context)) == nil
         {
             return false
@@ -101,7 +103,7 @@ extension StreamCommands {
         let stream = place.isPresent ? keyspace.findStream(at: place) : nil
         let settings = try StreamSettings(
             parsing: request, stream.map { keyspace[$0].retention } ?? StreamRetention(),
-            capture: stream.flatMap { keyspace[$0].capture }, level: context.level
+            capture: stream.flatMap { keyspace[$0].capture }, featureVersion: context.featureVersion
         ) { name in
             guard let stream, let group = keyspace[stream].findGroup(name) else { return nil }
             return keyspace[stream][group: group].queueSettings
@@ -187,7 +189,7 @@ extension StreamCommands {
             keyspace.putBack(
                 to: stream, from: dead, limit: limit, now: context.now, work: &context.report.work))
         // There, who waits for dead letters is tried again though none were put back.
-        if context.level < ApplyLevel.changes, keyspace.changes.areHeard,
+        if context.featureVersion < FeatureVersion.changes, keyspace.changes.areHeard,
             let name = Keyspace.deadLetterKey(of: request[1])
         {
             keyspace.changes.append(.value, of: name.span)

@@ -21,8 +21,11 @@ extension StreamCommands {
 
     static let xread: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         // A reply that may be stored must be the same on replicas of an older release.
-        let level = context.isInScript || context.isReplyKept ? context.level : ApplyLevel.newest
-        let options = try StreamReadOptions(parsing: request, .xread, level: level)
+        let featureVersion =
+            context.isInScript || context.isReplyKept
+            ? context.featureVersion : FeatureVersion.newest
+        let options = try StreamReadOptions(
+            parsing: request, .xread, featureVersion: featureVersion)
         var readings: [Reading] = []
         for key in options.keys {
             let place = try locate(request[key], in: keyspace, &context)
@@ -81,7 +84,7 @@ extension StreamCommands {
         do throws(CommandError) {
             return try context.locateStream(key, in: keyspace)
         } catch {
-            if error == .wrongType, context.waiter != nil { return nil }
+            if error == .wrongType, context.blockedClient != nil { return nil }
             guard error == .becameSharded else { throw error }
             let place = keyspace.locate(key, now: .min)
             guard StreamSharding(keyspace.bytes(at: place))?.isReady == false else { throw error }

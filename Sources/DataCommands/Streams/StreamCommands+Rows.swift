@@ -135,7 +135,7 @@ extension StreamCommands {
             since: "0.1.0", group: .stream,
             complexity: "O(1); O(N) for a backlog of N entries when `FAIR` changes.",
             flags: [.write, .denyOOM, .fast], keys: "RW update",
-            does: .write(.long, .namedKeys, .change("stream.set", .module)), rights: .capture,
+            does: .write(.long, .namedKeys, .change("stream.set", .module)), permissions: .capture,
             sharded: .streamSet,
             body: .write(streamSet, peek: peekStreamSet, weigh: weighStreamSet)),
     ]

@@ -219,7 +219,7 @@ enum StreamCommands {
         guard let stream = try context.locateStream(request[1], in: keyspace) else {
             throw .noSuchKey
         }
-        try options.set(id, of: &keyspace[stream], level: context.level)
+        try options.set(id, of: &keyspace[stream], featureVersion: context.featureVersion)
         reply.ok()
     }
 

@@ -30,9 +30,9 @@ struct StreamSetIDOptions {
     }
 
     /// Makes `id` the last one of a stream, and sets what else was given.
-    func set(_ id: StreamID, of stream: inout Stream, level: UInt16) throws(CommandError) {
+    func set(_ id: StreamID, of stream: inout Stream, featureVersion: UInt16) throws(CommandError) {
         guard !stream.isCapturing else { throw .notOfCaptureStreams("XSETID") }
-        if level >= ApplyLevel.deletedStreamIDs, id < stream.greatestDeletedID {
+        if featureVersion >= FeatureVersion.deletedStreamIDs, id < stream.greatestDeletedID {
             throw .smallerID(than: "current max_deleted_entry_id")
         }
         if let last = stream.lastEntryID {

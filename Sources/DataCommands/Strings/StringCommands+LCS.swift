@@ -4,7 +4,7 @@ import RESP
 
 /// `LCS`.
 extension StringCommands {
-    /// How many words may be worked out below ``ApplyLevel/longCommands``; two strings of 11 KiB take 2 Mi.
+    /// How many words may be worked out below ``FeatureVersion/longCommands``; two strings of 11 KiB take 2 Mi.
     private static let lcsWordLimit = 16 << 20
 
     private struct LCSOptions {

@@ -36,7 +36,8 @@ extension StringCommands {
         Command(
             "DELIFEQ key value", "Deletes a key if it holds the given string.",
             since: "9.0.0", group: .string, complexity: "O(N) for N bytes that are compared.",
-            flags: [.write, .fast], keys: "RM delete", level: ApplyLevel.valkeyCommands,
+            flags: [.write, .fast], keys: "RM delete",
+            featureVersion: FeatureVersion.valkeyCommands,
             differs: "A command of Valkey.", does: .write(.brief, .namedKeys, .delete),
             body: .write(delifeq, peek: peekDelifeq)),
         Command(
@@ -150,7 +151,7 @@ extension StringCommands {
             since: "1.0.0", group: .string, complexity: "O(1)",
             flags: [.write, .denyOOM, .handsOut], keys: "RW access update variable_flags",
             keyNotes: "Reads the key too when `GET` is given",
-            does: .write(.brief, .namedKeys, .set, misses: .firstWithGet), rights: .set,
+            does: .write(.brief, .namedKeys, .set, misses: .firstWithGet), permissions: .set,
             body: .write(set, peek: peekSet, peekCount: 4)),
         Command(
             "SETEX key seconds value", "Sets a key to a string, and its time to live in seconds.",

@@ -30,7 +30,7 @@ package struct JSONPath: Equatable, Sendable {
         case not(Filter)
         case exists(Operand)
         case comparison(Operand, Comparison, Operand)
-        /// `!=` from ``ApplyLevel/pathFilters`` on, which also holds if a value is missing.
+        /// `!=` from ``FeatureVersion/pathFilters`` on, which also holds if a value is missing.
         case differs(Operand, Operand)
         case matches(Operand, pattern: Operand)
     }
@@ -58,8 +58,8 @@ package struct JSONPath: Equatable, Sendable {
     var filterCount = 0
     /// Whether a value that the path reaches many times is examined only once. That changes the work, never the selection.
     var sharesWork = false
-    /// The lowest apply level at which the path's text has this meaning.
-    package internal(set) var minimumLevel = ApplyLevel.json
+    /// The lowest feature version at which the path's text has this meaning.
+    package internal(set) var minimumFeatureVersion = FeatureVersion.json
 
     package var isRoot: Bool { segments.isEmpty }
 
@@ -80,10 +80,10 @@ package struct JSONPath: Equatable, Sendable {
 }
 
 extension JSONPath {
-    /// Parses `text` with the syntax and meaning that it has at an apply level.
-    package init(parsing text: Span<UInt8>, level: UInt16) throws(JSONError) {
+    /// Parses `text` with the syntax and meaning that it has at a feature version.
+    package init(parsing text: Span<UInt8>, featureVersion: UInt16) throws(JSONError) {
         guard text.count <= JSONLimits.pathByteCount else { throw .pathTooLong }
-        var parser = PathParser(text, level: level)
+        var parser = PathParser(text, featureVersion: featureVersion)
         self = try parser.path()
     }
 

@@ -35,12 +35,12 @@ extension PathParser {
         }
         let left = try operand()
         skipWhitespace()
-        if level >= ApplyLevel.pathFilters, skip("!=") {
-            minimumLevel = ApplyLevel.pathFilters
+        if featureVersion >= FeatureVersion.pathFilters, skip("!=") {
+            minimumFeatureVersion = FeatureVersion.pathFilters
             return .differs(left, try operand())
         }
-        if level >= ApplyLevel.pathFilters, skip("=~") {
-            minimumLevel = ApplyLevel.pathFilters
+        if featureVersion >= FeatureVersion.pathFilters, skip("=~") {
+            minimumFeatureVersion = FeatureVersion.pathFilters
             return .matches(left, pattern: try pattern())
         }
         if let comparison = comparison() { return .comparison(left, comparison, try operand()) }
@@ -60,7 +60,7 @@ extension PathParser {
     @inline(never)
     static func checkPattern(in text: Span<UInt8>, at offset: Int) throws(JSONError) {
         guard text.byte(at: offset - 2) == UInt8(ascii: "=") else { return }
-        var parser = PathParser(text, level: ApplyLevel.pathFilters)
+        var parser = PathParser(text, featureVersion: FeatureVersion.pathFilters)
         parser.offset = offset
         parser.skipWhitespace()
         guard let literal = try parser.string() else { return }

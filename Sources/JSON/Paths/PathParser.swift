@@ -14,14 +14,14 @@ struct PathParser: ~Escapable {
     var depth = 0
     var absoluteOperandCount = 0
     private var filterCount = 0
-    let level: UInt16
-    /// See ``JSONPath/minimumLevel``.
-    var minimumLevel = ApplyLevel.json
+    let featureVersion: UInt16
+    /// See ``JSONPath/minimumFeatureVersion``.
+    var minimumFeatureVersion = FeatureVersion.json
 
     @_lifetime(copy text)
-    init(_ text: Span<UInt8>, level: UInt16) {
+    init(_ text: Span<UInt8>, featureVersion: UInt16) {
         self.text = text
-        self.level = level
+        self.featureVersion = featureVersion
     }
 
     var next: UInt8 { text.byte(at: offset) }
@@ -39,8 +39,8 @@ struct PathParser: ~Escapable {
         guard offset == text.count else { throw unexpected("expected '.' or '['") }
         return JSONPath(
             segments: all, isLegacy: isLegacy, absoluteOperandCount: absoluteOperandCount,
-            filterCount: filterCount, sharesWork: level >= ApplyLevel.pathFilters,
-            minimumLevel: minimumLevel)
+            filterCount: filterCount, sharesWork: featureVersion >= FeatureVersion.pathFilters,
+            minimumFeatureVersion: minimumFeatureVersion)
     }
 
     mutating func segments() throws(JSONError) -> [JSONPath.Segment] {
@@ -161,7 +161,7 @@ struct PathParser: ~Escapable {
         let start = offset
         skipWhitespace()
         let position = offset
-        if level < ApplyLevel.pathFilters, skip("=~") {
+        if featureVersion < FeatureVersion.pathFilters, skip("=~") {
             return .unsupported("regular expression filters", at: position)
         }
         if skip("(") { return .unsupported("path functions or script expressions", at: position) }

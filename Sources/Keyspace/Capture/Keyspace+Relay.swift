@@ -28,9 +28,9 @@ extension Keyspace {
 
     /// Disconnects a restored stream from its original's outboxes and `seq` numbers. If it has a rule, its relay must then begin or
     /// end, which reports the gap.
-    package mutating func noteRestore(of stream: StreamPlace, now: Int64, level: UInt16) {
+    package mutating func noteRestore(of stream: StreamPlace, now: Int64, featureVersion: UInt16) {
         let (wasRelayed, hasRule) = (self[stream].inbox != nil, self[stream].capture != nil)
-        let reportsGaps = level >= ApplyLevel.captureGaps
+        let reportsGaps = featureVersion >= FeatureVersion.captureGaps
         if reportsGaps, hasRule || self[stream].hasCaptured { skipSequence(of: stream, now: now) }
         guard wasRelayed || reportsGaps && hasRule else { return }
         setInbox(hasRule ? .restored(wasRelayed: wasRelayed) : nil, of: stream)

@@ -1,7 +1,7 @@
 /// Cursors below 10¹⁴, which survive Lua's `tostring(tonumber(cursor))` and `cjson.encode`: both keep 14 digits.
 ///
 /// Scans accept short and long cursors alike, so a scan can move between a client and a script. Scripts can store cursors, so a
-/// change of these encodings needs a new apply level. `ZSCAN` needs none: its cursors have 32 bits.
+/// change of these encodings needs a new feature version. `ZSCAN` needs none: its cursors have 32 bits.
 package enum ShortCursor {
     // MARK: Keys and hash fields
 

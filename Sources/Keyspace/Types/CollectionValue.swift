@@ -182,7 +182,7 @@ extension SnapshotDecoder {
     private mutating func appendDeadline(_ row: Span<UInt8>, order: UInt64, at place: inout Place)
         -> Bool
     {
-        guard level >= ApplyLevel.memberDeadlines, place.type == .set,
+        guard featureVersion >= FeatureVersion.memberDeadlines, place.type == .set,
             MemberDeadlines.isValid(row, order: order)
         else { return false }
         let member = MemberDeadlines.member(in: row)

@@ -11,7 +11,7 @@ package struct ContentSize {
         self.byteCount = byteCount
     }
 
-    /// The estimated memory of such a value. Writes are refused by it, so a change needs a new apply level.
+    /// The estimated memory of such a value. Writes are refused by it, so a change needs a new feature version.
     package var memoryByteCount: Int {
         let overhead =
             switch type {

@@ -437,7 +437,8 @@ package struct Stream: ~Copyable {
 
     /// Adds an element that ``forEachElement(_:)`` has visited; returns whether the tree can have it.
     mutating func restore(
-        _ key: BlockTreeKey, _ payload: Span<UInt8>, tree: Int, isFromClient: Bool, level: UInt16
+        _ key: BlockTreeKey, _ payload: Span<UInt8>, tree: Int, isFromClient: Bool,
+        featureVersion: UInt16
     ) -> Bool {
         switch tree {
         case 0:
@@ -445,7 +446,7 @@ package struct Stream: ~Copyable {
         case 1: return parts.isEmpty ? false : parts.value.restoreProducersID(key, payload)
         case 2..<2 + groupCount:
             return parts.value[group: tree - 2].restorePending(
-                StreamID(key), payload, isFromClient: isFromClient, level: level)
+                StreamID(key), payload, isFromClient: isFromClient, featureVersion: featureVersion)
         default:
             return key.high > lastID.milliseconds
                 && parts.value.schedule.value.restore(StreamID(key), payload, names)

@@ -1,7 +1,7 @@
 /// A fair work queue reads each entry as soon as it is added, and keeps it as a hidden pending entry in its ``Rotation``. Snapshots,
 /// rollback and retention then treat the backlog like the entries that `PERKEY` holds back.
 extension StreamGroup {
-    /// What an entry takes in the backlog, roughly. Writes are refused by it, so a change needs an apply level.
+    /// What an entry takes in the backlog, roughly. Writes are refused by it, so a change needs a feature version.
     package static var queuedEntryByteCount: Int { 80 }
 
     package var isFair: Bool { !queue.isEmpty && queue.value.settings.isFair }

@@ -407,7 +407,7 @@ extension Stream {
     ///   - byteLimit: When these have so many bytes, no more are given.
     ///   - budget: Is charged for the entries.
     ///   - mayWait: Whether the consumer waits if there is nothing.
-    ///   - rotatesRetries: Whether a fair queue's retries wait for their lane's turn (``ApplyLevel/fairRetries``).
+    ///   - rotatesRetries: Whether a fair queue's retries wait for their lane's turn (``FeatureVersion/fairRetries``).
     ///   - now: The time.
     ///   - work: Is raised by what was looked at besides, in bytes.
     /// - Returns: The entries, in the order in which they are to be answered.

@@ -509,15 +509,15 @@ package struct StreamGroup: ~Copyable {
     ///   - id: The entry's.
     ///   - payload: What a snapshot has of it.
     ///   - isFromClient: See ``SnapshotDecoder/isFromClient``.
-    ///   - level: See ``SnapshotDecoder/level``.
+    ///   - featureVersion: See ``SnapshotDecoder/featureVersion``.
     /// - Returns: Whether `payload` is one that the group can have.
     mutating func restorePending(
-        _ id: StreamID, _ payload: Span<UInt8>, isFromClient: Bool, level: UInt16
+        _ id: StreamID, _ payload: Span<UInt8>, isFromClient: Bool, featureVersion: UInt16
     ) -> Bool {
         guard let stored = StoredPendingEntry(payload, id),
             stored.payload(id).span.isSame(as: payload), self.stored(id) == nil,
             isPossible(stored.entry), !isFromClient || stored.isSafe,
-            level >= ApplyLevel.fairRetries || !stored.entry.isRetryInRotation,
+            featureVersion >= FeatureVersion.fairRetries || !stored.entry.isRetryInRotation,
             !self[listOf: stored.entry].has(listKey(of: stored))
         else { return false }
         if let consumer = stored.entry.consumer {

@@ -17,7 +17,7 @@ import Primitives
 /// and, if there is still more,
 ///     most entries, longest age, UInt8 whether done entries go, UInt8 0 or 1 and from where on they are looked for, and the time,
 ///     and for each group UInt8 0, or 1 and what a work queue has,
-/// and of a partition its number; or, from ApplyLevel.streamOptions on and only if there are such options,
+/// and of a partition its number; or, from FeatureVersion.streamOptions on and only if there are such options,
 ///     1000, or 1001 plus the number of a partition,
 ///     events ever captured, UInt8 0, or 1 and the rule's prefix, classes of events and limit of values,
 ///     and for each work queue: the field of FAIR, UInt8 whether it is paused, the last lane, missed events,
@@ -100,7 +100,7 @@ extension Stream {
         return hasOptions
     }
 
-    /// Whether it has state that came with ``ApplyLevel/streamOptions``.
+    /// Whether it has state that came with ``FeatureVersion/streamOptions``.
     var hasOptions: Bool {
         if parts.isEmpty { return false }
         if isCapturing || parts.value.capturedCount > 0 || inbox != nil { return true }
@@ -188,19 +188,19 @@ struct StreamFilling {
     private var missing: [UInt64] = []
     private var tree = 0
     private let isFromClient: Bool
-    private let level: UInt16
+    private let featureVersion: UInt16
 
     /// - Parameters:
     ///   - head: The bytes of a ``StreamHead``.
     ///   - stream: An empty one.
     ///   - isFromClient: See ``SnapshotDecoder/isFromClient``.
-    ///   - level: See ``SnapshotDecoder/level``.
+    ///   - featureVersion: See ``SnapshotDecoder/featureVersion``.
     /// - Throws: What is wrong with the bytes.
     init(
         _ head: [UInt8], _ stream: inout Stream, isFromClient: Bool = false,
-        level: UInt16 = ApplyLevel.newest
+        featureVersion: UInt16 = FeatureVersion.newest
     ) throws(DecodingFailure) {
-        (self.isFromClient, self.level) = (isFromClient, level)
+        (self.isFromClient, self.featureVersion) = (isFromClient, featureVersion)
         var reader = HeadReader(head, isFromClient: isFromClient)
         stream.lastID = try reader.id()
         stream.greatestDeletedID = try reader.id()
@@ -373,7 +373,8 @@ struct StreamFilling {
         while tree < missing.count, missing[tree] == 0 { tree += 1 }
         guard tree < missing.count else { return false }
         missing[tree] -= 1
-        return stream.restore(key, payload, tree: tree, isFromClient: isFromClient, level: level)
+        return stream.restore(
+            key, payload, tree: tree, isFromClient: isFromClient, featureVersion: featureVersion)
     }
 
     /// Whether all elements have come.

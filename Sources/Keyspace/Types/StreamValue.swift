@@ -170,12 +170,12 @@ extension SnapshotDecoder {
         if deadline != Keyspace.noDeadline { keyspace.setDeadline(deadline, at: &place) }
         let stream = keyspace.findStream(at: place)
         let filling = try StreamFilling(
-            head, &keyspace[stream], isFromClient: isFromClient, level: level)
-        guard level >= ApplyLevel.streamOptions || !keyspace[stream].hasOptions else {
+            head, &keyspace[stream], isFromClient: isFromClient, featureVersion: featureVersion)
+        guard featureVersion >= FeatureVersion.streamOptions || !keyspace[stream].hasOptions else {
             throw DecodingFailure(what: "head of a stream", offset: 0)
         }
         keyspace.indexCapture(of: stream.entry, by: 1)
-        guard level < ApplyLevel.spreadRules else { return (stream, filling) }
+        guard featureVersion < FeatureVersion.spreadRules else { return (stream, filling) }
         for group in 0..<keyspace[stream].groupCount where keyspace[stream][group: group].isQueue {
             guard !keyspace[stream][group: group].queue.value.deliveries.hasPhase else {
                 throw Self.movedRateFailure(at: 0)

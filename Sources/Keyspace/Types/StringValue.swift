@@ -74,11 +74,13 @@ extension SnapshotDecoder {
         _ value: Span<UInt8>, of type: ValueType, _ mark: CacheMark?, at offset: Int
     ) throws(DecodingFailure) {
         guard type.mayHold(value) else { throw DecodingFailure(what: type.name, offset: offset) }
-        if type == .index, case let needed = CatalogEntry.minimumLevel(of: value), level < needed {
+        if type == .index, case let needed = CatalogEntry.minimumFeatureVersion(of: value),
+            featureVersion < needed
+        {
             throw DecodingFailure(
                 what: "search index (its paths need a cluster of level \(needed))", offset: offset)
         }
-        if type == .rate, level < ApplyLevel.spreadRules, RateValue(value).hasPhase {
+        if type == .rate, featureVersion < FeatureVersion.spreadRules, RateValue(value).hasPhase {
             throw Self.movedRateFailure(at: offset)
         }
         guard !isFromClient || type.greatestToken(in: value, mark) <= Self.greatestToken else {
@@ -86,10 +88,10 @@ extension SnapshotDecoder {
         }
     }
 
-    /// Below that level, a replica of an earlier release would refuse the value.
+    /// Below that feature version, a replica of an earlier release would refuse the value.
     static func movedRateFailure(at offset: Int) -> DecodingFailure {
         DecodingFailure(
-            what: "rate limit (a moved one needs a cluster of level \(ApplyLevel.spreadRules))",
+            what: "rate limit (a moved one needs a cluster of level \(FeatureVersion.spreadRules))",
             offset: offset)
     }
 

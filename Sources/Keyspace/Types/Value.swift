@@ -214,7 +214,7 @@ extension Keyspace {
 
     /// Estimates the memory of a present key from its contents alone, so that all replicas agree.
     ///
-    /// The overheads approximate the default encodings. Scripts can store the result: a change needs a new apply level.
+    /// The overheads approximate the default encodings. Scripts can store the result: a change needs a new feature version.
     ///
     /// - Complexity: O(1), of a compact value O(elements).
     package func logicalMemoryUsage(at place: borrowing Place) -> (

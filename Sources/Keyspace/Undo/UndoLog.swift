@@ -3,7 +3,7 @@
 /// Records may differ between replicas, because encodings and snapshots do. ``byteCount`` must not: it is computed from
 /// logical sizes alone.
 struct UndoLog: ~Copyable {
-    /// What records count for in ``byteCount``. These decide whether a script fails, so a change needs an apply level.
+    /// What records count for in ``byteCount``. These decide whether a script fails, so a change needs a feature version.
     private enum Charge {
         static var small: Int { 24 }
         static var medium: Int { 48 }

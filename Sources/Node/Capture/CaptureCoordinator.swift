@@ -141,7 +141,7 @@ struct CaptureCoordinator {
                 var (serial, installer) =
                     former[name].flatMap { $0.installer.rule == rule ? $0 : nil }
                     ?? (nextSerial(), RuleInstaller(rule, isInstalled: inbox.isInstalled))
-                let step = installer.advance(services.cluster.directory.slotTable, now: now)
+                let step = installer.advance(services.cluster.metadata.slotTable, now: now)
                 leadership.installers[name] = (serial, installer)
                 dueAt = min(dueAt, step.dueAt)
                 let sender = Sender(group: group, name: name, serial: serial)

@@ -20,9 +20,11 @@ extension LoopCore {
     mutating func screenStreamSet(
         _ request: borrowing Request, row: Int, for requester: Requester, now: Moment
     ) -> Disposition? {
-        if services.cluster.directory.level < ApplyLevel.streamOptions, request.hasStreamOptions {
-            return waitForLevel(
-                ApplyLevel.streamOptions, of: row, named: "this option of STREAM.SET",
+        if services.cluster.metadata.featureVersion < FeatureVersion.streamOptions,
+            request.hasStreamOptions
+        {
+            return waitForFeatureVersion(
+                FeatureVersion.streamOptions, of: row, named: "this option of STREAM.SET",
                 for: requester, now: now)
         }
         let database = services.connections[requester.session].database

@@ -69,7 +69,7 @@ struct FailoverRouting {
         guard services.isCutOff, let entry = services.cluster.leaders[group],
             entry.leader.map(isStopped) ?? true,
             let last = entry.lastLeader,
-            let replicas = services.cluster.directory.shards[group]?.replicas
+            let replicas = services.cluster.metadata.shards[group]?.replicas
         else { return nil }
         let own = services.cluster.nodeID
         let others = replicas.map(\.node).filter { $0 != own && !stopped.contains($0) }

@@ -33,7 +33,7 @@ struct ReloadPrompts {
         guard seenChangeCount != cluster.leaders.changeCount else { return }
         seenChangeCount = cluster.leaders.changeCount
         var deposed: [NodeID] = []
-        for group in cluster.directory.shards.keys {
+        for group in cluster.metadata.shards.keys {
             let former = leaders[group]?.present
             guard let leader = cluster.leaders[group]?.leader, leader != former else { continue }
             leaders[group] = (leader, former, now)
@@ -55,7 +55,7 @@ struct ReloadPrompts {
             !services.connections[index].isStandaloneClient,
             services.connections[index].client?.reloadPromptedFor != departedAt,
             ClientLibrary(services.connections[index].client) == .goRedis,
-            let group = services.cluster.directory.shard(of: slot), let leader = leaders[group],
+            let group = services.cluster.metadata.shard(of: slot), let leader = leaders[group],
             leader.present == services.settings.nodeID,
             // A client that has found the new leader has reloaded, and this may be its request's last attempt.
             departedAt.milliseconds(since: leader.since) >= Self.failoverMilliseconds

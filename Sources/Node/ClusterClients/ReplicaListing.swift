@@ -28,12 +28,12 @@ enum ReplicaListing: Equatable {
         if services.connections[index].client?.isReadOnly != true {
             self = library == .redisPy ? contacts : .leadersOnly
         } else if subscribers.listens(index)
-            || services.cluster.directory.level < ApplyLevel.listedReplicas
+            || services.cluster.metadata.featureVersion < FeatureVersion.listedReplicas
         {
             // Only a leader tracks a cluster client's keys.
             self = .leadersOnly
         } else {
-            let isSingleShard = services.cluster.directory.shards.count == 1
+            let isSingleShard = services.cluster.metadata.shards.count == 1
             switch library {
             case .goRedis: self = isSingleShard ? .perNode : .perShard
             // Even a single shard may split.

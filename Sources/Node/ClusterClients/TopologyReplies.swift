@@ -25,7 +25,7 @@ struct TopologyReplies {
     {
         let cluster = services.cluster
         var ranges: [ServedRange] = []
-        for (group, record) in cluster.directory.shards {
+        for (group, record) in cluster.metadata.shards {
             let leader =
                 routing.detour(for: group, services) ?? cluster.leaders[group]?.lastLeader
                 ?? record.preferredLeader
@@ -42,7 +42,7 @@ struct TopologyReplies {
                     followers.append(follower)
                 }
             }
-            for slots in cluster.directory.slots(of: group) {
+            for slots in cluster.metadata.slots(of: group) {
                 ranges.append(
                     ServedRange(slots: slots, group: group, primary: primary, followers: followers))
             }
@@ -74,8 +74,8 @@ struct TopologyReplies {
     }
 
     func writeShards(into writer: inout ReplyWriter) {
-        writer.array(cluster.directory.shards.count)
-        for group in cluster.directory.shards.keys {
+        writer.array(cluster.metadata.shards.count)
+        for group in cluster.metadata.shards.keys {
             let own = ranges.filter { $0.group == group }
             writer.map(2)
             writer.bulk("slots")
@@ -100,7 +100,7 @@ struct TopologyReplies {
         if let first = cluster.primaries(on: own).first, first.id != own {
             lines +=
                 "\(own.clusterName) \(first.node.cluster.host):\(first.node.cluster.port)@\(first.node.peer.port) "
-                + "myself,slave \((master(of: first.id) ?? first.id).clusterName) 0 0 \(cluster.directory.epoch) connected\n"
+                + "myself,slave \((master(of: first.id) ?? first.id).clusterName) 0 0 \(cluster.metadata.epoch) connected\n"
         }
         return lines
     }
@@ -123,12 +123,12 @@ struct TopologyReplies {
     }
 
     var info: String {
-        let ledCount = cluster.directory.shards.keys.count {
+        let ledCount = cluster.metadata.shards.keys.count {
             cluster.leaders[$0]?.leader != nil
         }
         let hasAllLeaders =
-            cluster.directory.isFormed
-            && ledCount == cluster.directory.shards.count
+            cluster.metadata.isFormed
+            && ledCount == cluster.metadata.shards.count
         let served = ranges.reduce(0) { $0 + $1.slots.count }
         let okay = ranges.reduce(0) {
             $0 + (cluster.leaders[$1.group]?.leader == nil ? 0 : $1.slots.count)
@@ -143,8 +143,8 @@ struct TopologyReplies {
             "cluster_slots_fail:\(served - okay)",
             "cluster_known_nodes:\(endpoints.count)",
             "cluster_size:\(leading.count)",
-            "cluster_current_epoch:\(cluster.directory.epoch)",
-            "cluster_my_epoch:\(cluster.directory.epoch)",
+            "cluster_current_epoch:\(cluster.metadata.epoch)",
+            "cluster_my_epoch:\(cluster.metadata.epoch)",
             "cluster_stats_messages_sent:0", "cluster_stats_messages_received:0",
             "total_cluster_links_buffer_limit_exceeded:0",
         ]
@@ -152,7 +152,7 @@ struct TopologyReplies {
     }
 
     private var endpoints: [Primary] {
-        cluster.directory.nodes.keys.flatMap { cluster.primaries(on: $0) }
+        cluster.metadata.nodes.keys.flatMap { cluster.primaries(on: $0) }
     }
 
     private func listedNodes(of range: ServedRange) -> [Primary] {
@@ -178,7 +178,7 @@ struct TopologyReplies {
         let heardAt = isSelf || isAbsent ? 0 : now.wallMilliseconds
         var line =
             "\(node.id.clusterName) \(node.address.host):\(node.address.port)@\(node.node.peer.port) \(flags) "
-            + "\(master?.clusterName ?? "-") 0 \(heardAt) \(cluster.directory.epoch) "
+            + "\(master?.clusterName ?? "-") 0 \(heardAt) \(cluster.metadata.epoch) "
             + (isAbsent ? "disconnected" : "connected")
         for range in ranges where range.primary.id == node.id {
             let slots = range.slots

@@ -46,8 +46,9 @@ struct ClientEvictor {
         }
         let wantsHold = services.connections.budget.holdsReplies
         if services.outbox.replyHolds.update(wantsHold: wantsHold, now: now) {
-            let nodes = services.cluster.directory.nodes.keys.filter {
-                $0 != services.settings.nodeID && services.cluster.knows(ApplyLevel.heldReplies, $0)
+            let nodes = services.cluster.metadata.nodes.keys.filter {
+                $0 != services.settings.nodeID
+                    && services.cluster.knows(FeatureVersion.heldReplies, $0)
             }
             services.outbox.askToHoldReplies(wantsHold, of: nodes)
         }

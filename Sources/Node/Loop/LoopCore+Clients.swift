@@ -302,18 +302,18 @@ extension LoopCore {
         _ request: borrowing Request, from shard: ShardIndex, for requester: Requester, now: Moment
     ) -> Disposition {
         let wait = Disposition.wait(.busy(replicas.shards[shard].group))
-        guard let loan = replicas.shards[shard].loan else { return wait }
+        guard let offload = replicas.shards[shard].offload else { return wait }
         if StoreRequests.isKill(request) {
-            guard loan.kind == .readOnlyScript else {
-                return services.refuse(requester, loan.kind == .command ? .notBusy : .unkillable)
+            guard offload.kind == .readOnlyScript else {
+                return services.refuse(requester, offload.kind == .command ? .notBusy : .unkillable)
             }
-            services.outbox.add(.interrupt(job: loan.number))
+            services.outbox.add(.interrupt(job: offload.number))
             return services.acknowledge(requester)
         }
         // `BUSY` says that nothing was done, which isn't certain for a part of a command or for a former wait.
         // A blocking command may have blocked under the previous leader, before the script began.
         guard
-            loan.refusesRequests(
+            offload.refusesRequests(
                 afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot),
             requester.formerWait == nil,
             !services.connections[requester.session].carriesSubrequests,
@@ -560,17 +560,17 @@ extension LoopCore {
             services.connections[index].blocking.end()
             switch services.connections[index].origin {
             case .client, .split: useInput(of: index, now: now)
-            case .channel: useForwarded(of: index, now: now)
+            case .flow: useForwarded(of: index, now: now)
             }
             services.connections.resumeInput(of: index, into: &services.outbox)
         }
         services.connections.keepSuspended(waiting)
     }
 
-    /// Whether a long reply to a channel is still on its way: more of them would fill the memory.
+    /// Whether a long reply to a flow is still on its way: more of them would fill the memory.
     func isSendingReply(to index: SessionIndex) -> Bool {
         guard services.outbox.hasLongItems,
-            case .channel(let address) = services.connections[index].origin
+            case .flow(let address) = services.connections[index].origin
         else { return false }
         return services.outbox.isSendingReply(to: address)
     }
@@ -593,7 +593,7 @@ extension LoopCore {
         case .busy(let group):
             replicas.shardIndexes[group].map {
                 !replicas.shards[$0].isLeader
-                    || replicas.shards[$0].loan?.refusesRequests(
+                    || replicas.shards[$0].offload?.refusesRequests(
                         afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot
                     ) != false
             } ?? true
@@ -608,24 +608,28 @@ extension LoopCore {
         }
     }
 
-    /// Refuses a command that some node may not know, unless the cluster is just getting its level.
-    mutating func waitForLevel(
-        _ level: UInt16, of row: Int, named subject: String? = nil, for requester: Requester,
+    /// Refuses a command that some node may not know, unless the cluster is just getting its feature version.
+    mutating func waitForFeatureVersion(
+        _ featureVersion: UInt16, of row: Int, named subject: String? = nil,
+        for requester: Requester,
         now: Moment
     ) -> Disposition {
-        // Another node has seen the level already, or this one knows no cluster yet.
-        guard services.connections[requester.session].hasSocket, services.cluster.directory.isFormed
-        else { return waitForLeader(.directory, for: requester, now: now) }
+        // Another node has seen the feature version already, or this one knows no cluster yet.
+        guard services.connections[requester.session].hasSocket, services.cluster.metadata.isFormed
+        else { return waitForLeader(.metadata, for: requester, now: now) }
         let command = services.executor.table.commands[row]
         let waited = services.connections.waitedMilliseconds(
-            requester.session, for: .leader(.directory), now: now)
-        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: level) {
-            return .wait(.leader(.directory))
+            requester.session, for: .leader(.metadata), now: now)
+        if waited < services.settings.parkMilliseconds, services.cluster.mayRise(to: featureVersion)
+        {
+            return .wait(.leader(.metadata))
         }
         return services.refuse(
             requester,
             CommandError(
-                "ERR " + services.cluster.levelText(level, for: subject ?? "'\(command.fullName)'"))
+                "ERR "
+                    + services.cluster.featureVersionText(
+                        featureVersion, for: subject ?? "'\(command.fullName)'"))
         )
     }
 }

@@ -35,7 +35,7 @@ package struct GroupInspection: Equatable, Sendable {
     package var configurationIndex: LogIndex
     /// The log is on disk up to here.
     package var durableIndex: LogIndex
-    /// See ``Journal/knowsEndOfLog(of:)``.
+    /// See ``WriteAheadLog/knowsEndOfLog(of:)``.
     package var isEndOfLogKnown: Bool
 }
 
@@ -98,7 +98,7 @@ extension LoopCore {
             configuration: replicas.shards[shard].raft.configuration,
             configurationIndex: replicas.shards[shard].raft.configurationIndex,
             durableIndex: replicas.shards[shard].raft.durableIndex,
-            isEndOfLogKnown: replicas.journal.knowsEndOfLog(of: replicas.shards[shard].group))
+            isEndOfLogKnown: replicas.wal.knowsEndOfLog(of: replicas.shards[shard].group))
     }
 
     /// The groups that this loop hosts, in the order in which it began to host them.
@@ -191,9 +191,9 @@ extension LoopCore {
         return stray.map { "has the key \(String(decoding: $0, as: UTF8.self))" }
     }
 
-    /// The lowest apply level that another node must know to be of use to this one, and this one to others.
-    package var clusterLevel: UInt16 {
-        min(services.cluster.directory.level, services.settings.applyLevel)
+    /// The lowest feature version that another node must know to be of use to this one, and this one to others.
+    package var clusterFeatureVersion: UInt16 {
+        min(services.cluster.metadata.featureVersion, services.settings.featureVersion)
     }
 
     /// Takes note of what the process uses; about once a second.
@@ -210,12 +210,12 @@ extension LoopCore {
     /// process.
     package var applyMark: ApplyMark { replicas.applyMark }
 
-    /// Whether what the journal held at the start is durable again. Before that, nothing may rely on it.
-    package var isJournalOpen: Bool { replicas.journal.isOpen }
+    /// Whether what the WAL held at the start is durable again. Before that, nothing may rely on it.
+    package var isWALOpen: Bool { replicas.wal.isOpen }
 
     /// The number of commands so far, if nothing else needs frequent ticks; see ``tick(now:)``.
     package var idleMark: Int? {
-        guard replicas.isIdle, services.cluster.directory.isFormed, replicas.journal.isOpen,
+        guard replicas.isIdle, services.cluster.metadata.isFormed, replicas.wal.isOpen,
             !subscribers.isActive, !subscribers.monitors.areThere, relay.isIdle,
             !services.executor.keySampler.isActive
         else { return nil }
@@ -276,7 +276,7 @@ extension LoopCore {
                 for: requester, now: now)
         }
         let group = replicas.shards[shard].group
-        if replicas.shards[shard].loan != nil { return .wait(.busy(group)) }
+        if replicas.shards[shard].offload != nil { return .wait(.busy(group)) }
         guard action == "POISON" else {
             spoil(request.copy(2), of: group)
             return services.acknowledge(requester)

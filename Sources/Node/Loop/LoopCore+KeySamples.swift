@@ -15,7 +15,7 @@ extension LoopCore {
     package mutating func collectKeySamples(
         for observer: UInt64, asking poll: KeySampleAnswers.Poll, now: Moment
     ) -> KeySampleAnswers {
-        guard replicas.journal.isOpen else { return KeySampleAnswers() }
+        guard replicas.wal.isOpen else { return KeySampleAnswers() }
         return administration.keySamplePolls.collect(
             for: observer, asking: poll, through: &peerQueries, now: now.boot, using: &services)
     }
@@ -23,7 +23,7 @@ extension LoopCore {
     /// See ``InventoryPolls/exchange(_:through:now:using:)``.
     package mutating func exchange(_ polls: [InventoryPoll], now: Moment) -> InventoryPoll.Answers?
     {
-        guard replicas.journal.isOpen else { return [] }
+        guard replicas.wal.isOpen else { return [] }
         return administration.inventoryPolls.exchange(
             polls, through: &peerQueries, now: now.boot, using: &services)
     }
@@ -53,7 +53,7 @@ extension LoopCore {
         subscribers.noteListeners(using: &services)
         var machines: [StateMachine] = []
         for (group, index) in replicas.shardIndexes
-        where group != .directory && replicas.shards[index].isLeader {
+        where group != .metadata && replicas.shards[index].isLeader {
             if let machine = replicas.shards[index].machine { machines.append(machine) }
         }
         services.executor.keySampler.scan(machines)

@@ -15,7 +15,7 @@ extension LoopCore {
     ///
     /// - Parameters:
     ///   - node: Who sent it, as its link's handshake proved.
-    ///   - frame: Anything but a ``FrameType/home`` frame.
+    ///   - frame: Anything but a ``FrameType/controlPlane`` frame.
     ///   - now: The time.
     package mutating func frameReceived(from node: NodeID, _ frame: PeerFrame, now: Moment) {
         receive(frame, from: node, isRelayed: false, now: now)
@@ -25,7 +25,7 @@ extension LoopCore {
     private mutating func receive(
         _ frame: PeerFrame, from node: NodeID, isRelayed: Bool, now: Moment
     ) {
-        guard replicas.journal.isOpen, !replicas.runState.isJournalEnded else { return }
+        guard replicas.wal.isOpen, !replicas.runState.isWALEnded else { return }
         services.executor.present = now
         do throws(DecodingFailure) {
             switch frame.type {
@@ -38,7 +38,7 @@ extension LoopCore {
                 try receiveRequests(frame, from: node, isRelayed: isRelayed, now: now)
             case .forwarded: try receiveReplies(frame, from: node, now: now)
             case .query: try receiveQuery(frame, from: node, now: now)
-            case .home: services.statistics.badFrames += 1
+            case .controlPlane: services.statistics.badFrames += 1
             }
         } catch {
             services.statistics.badFrames += 1
@@ -59,12 +59,12 @@ extension LoopCore {
         }
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
         let incarnation = reader.incarnation
-        func address(of key: ChannelKey) -> ChannelAddress {
-            ChannelAddress(key: key, origin: origin, incarnation: incarnation, attempt: 0)
+        func address(of key: FlowKey) -> FlowAddress {
+            FlowAddress(key: key, origin: origin, incarnation: incarnation, attempt: 0)
         }
         incoming.hear(from: origin, incarnation: incarnation, using: &services)
         while true {
-            if services.settings.takesShortWay,
+            if services.settings.takesFastPath,
                 let first = ForwardFrame.OrdinaryRequest(at: reader.offset, of: frame.body.span)
             {
                 try reader.skip(
@@ -109,7 +109,7 @@ extension LoopCore {
             case .hold(let isHeld):
                 services.outbox.replyHolds.receive(isHeld: isHeld, from: origin, now: now.boot)
                 services.connections.probesReplies = true
-            case .wishes(let place):
+            case .interests(let place):
                 receive(
                     place.chunk(in: frame.body),
                     from: Audience.Address(origin: origin, incarnation: incarnation), now: now)
@@ -129,7 +129,7 @@ extension LoopCore {
 
     @inline(never)
     private mutating func receiveBatch(
-        _ frame: [UInt8], in range: Range<Int>, from sender: ChannelAddress, now: Moment
+        _ frame: [UInt8], in range: Range<Int>, from sender: FlowAddress, now: Moment
     ) throws(DecodingFailure) {
         if let refusal = ReadBatch.refusal(ofOldFormat: frame.span.extracting(range)) {
             guard services.isLinked(to: sender.origin.node) else { return }
@@ -158,7 +158,7 @@ extension LoopCore {
             reads, staleness, on: shard, &followerReads.accesses, now: now, &replicas, &services)
     }
 
-    /// The fast path for a frame's requests: each is parsed once, keys are prefetched together, and a channel is looked up once for a run.
+    /// The fast path for a frame's requests: each is parsed once, keys are prefetched together, and a flow is looked up once for a run.
     ///
     /// - Returns: The offset of the first item that needs the general path.
     @inline(never)
@@ -168,7 +168,7 @@ extension LoopCore {
     ) -> Int {
         var ahead = RequestsAhead(blank: ForwardedAhead(first))
         var offset = offset
-        var last: (channel: ChannelKey, session: SessionIndex)?
+        var last: (flow: FlowKey, session: SessionIndex)?
         while offset < frame.count {
             if ahead.isUsedUp {
                 replicas.prefetchKeys(ofFrame: frame, from: offset, into: &ahead, using: services)
@@ -176,19 +176,19 @@ extension LoopCore {
             guard let (parsed, note) = ahead.peek() else { break }
             let item = note.item
             let index =
-                if let last, last.channel == item.channel { last.session } else {
+                if let last, last.flow == item.flow { last.session } else {
                     incoming.session(
-                        item.channel, attempt: item.number.attempt, of: origin, now: now,
+                        item.flow, attempt: item.number.attempt, of: origin, now: now,
                         using: &services)
                 }
             last = nil
             if note.path == .read, ahead.peek(after: 1)?.note.path == .read,
-                ahead.peek(after: 1)?.note.item.channel == item.channel,
+                ahead.peek(after: 1)?.note.item.flow == item.flow,
                 let end = PipelineRuns.read(
                     &ahead, in: frame, of: index, now: now, &replicas, &incoming, &keyGate,
                     &services)
             {
-                (offset, last) = (end, (item.channel, index))
+                (offset, last) = (end, (item.flow, index))
                 continue
             }
             ahead.skip(1)
@@ -200,7 +200,7 @@ extension LoopCore {
                 !services.isTurnSpent, !services.outbox.hasLongItems,
                 !services.connections.hasCancelledWaits,
                 let term = incoming.term(ifNext: item.number, in: index),
-                replicas.leads(item.location.slot, in: item.channel.group, term: term, now: now),
+                replicas.leads(item.location.slot, in: item.flow.group, term: term, now: now),
                 incoming.takeAtOnce(item.number, in: index, now: now)
             else {
                 receive(
@@ -214,7 +214,7 @@ extension LoopCore {
             let disposition = executeInPlace(
                 ahead.request(parsed, in: bytes),
                 for: Requester(index, sequence: item.number.sequence), hints,
-                isFollowed: ahead.peek()?.note.item.channel == item.channel, now: now)
+                isFollowed: ahead.peek()?.note.item.flow == item.flow, now: now)
             services.connections.areKeysPrefetched = false
             services.connections[index].unloggedReplies.endAdmission()
             if case .wait(let reason) = disposition {
@@ -223,25 +223,25 @@ extension LoopCore {
                     [ForwardedRequest(item, bytes: [UInt8](copying: bytes))], to: index,
                     using: &services)
             } else {
-                last = (item.channel, index)
+                last = (item.flow, index)
             }
         }
         return offset
     }
 
     @inline(never)
-    private mutating func receive(_ query: SettleQuery, from address: ChannelAddress, now: Moment) {
+    private mutating func receive(_ query: SettleQuery, from address: FlowAddress, now: Moment) {
         incoming.fence(
             query.pin.attempt, of: address.key, from: address.origin, now: now, using: &services)
         settler.receive(query, from: address, now: now.boot)
         if let shard = replicas.shardIndexes[address.key.group],
-            replicas.wasRecentlyLent(shard, now: now, services)
+            replicas.wasRecentlyOffloaded(shard, now: now, services)
         {
             services.outbox.sendBusy(to: address)
         }
     }
 
-    /// Executes a request that has come over a channel, or keeps it behind those that wait.
+    /// Executes a request that has come over a flow, or keeps it behind those that wait.
     private mutating func receive(
         _ request: ForwardedRequest, _ bytes: Span<UInt8>, attempt: UInt32,
         in session: SessionIndex, now: Moment
@@ -274,7 +274,7 @@ extension LoopCore {
         }
     }
 
-    /// Executes what a channel has asked for, up to a request that has to wait or is refused.
+    /// Executes what a flow has asked for, up to a request that has to wait or is refused.
     mutating func useForwarded(of index: SessionIndex, now: Moment) {
         let requests = incoming.takeRequests(of: index)
         guard !requests.isEmpty else { return }
@@ -401,15 +401,15 @@ extension LoopCore {
     /// A link to a node has come up or gone down. Raft need not know of it; requests that were forwarded over
     /// the link may be lost.
     package mutating func linkChanged(
-        _ node: NodeID, _ kind: LinkKind, isUp: Bool, applyLevel: UInt16 = ApplyLevel.first,
+        _ node: NodeID, _ kind: LinkKind, isUp: Bool, featureVersion: UInt16 = FeatureVersion.first,
         now: Moment
     ) {
-        if isUp { services.cluster.learn(applyLevel: applyLevel, of: node) }
+        if isUp { services.cluster.learn(featureVersion: featureVersion, of: node) }
         if isUp { failoverRouting.note(node, isStopped: false) }
         services.outbox.linkChanged(
             node, kind, isUp: isUp,
-            takesSizes: services.cluster.knows(ApplyLevel.negotiated, node), now: now)
-        if kind == .bulk, isUp, services.cluster.knows(ApplyLevel.keepalives, node) {
+            takesSizes: services.cluster.knows(FeatureVersion.negotiated, node), now: now)
+        if kind == .bulk, isUp, services.cluster.knows(FeatureVersion.keepalives, node) {
             services.outbox.sendKeepalive(to: node, isNewLink: true)
             settler.republish()
         }
@@ -449,19 +449,19 @@ extension LoopCore {
     /// Takes a message from another core of this node.
     package mutating func received(_ message: CoreMessage, from sender: CoreID, now: Moment) {
         switch message {
-        case _ where replicas.runState.isJournalEnded: break
-        case .hostDirectory(let replica, let configuration):
-            replicas.hostDirectory(
+        case _ where replicas.runState.isWALEnded: break
+        case .hostMetadata(let replica, let configuration):
+            replicas.hostMetadata(
                 replica: replica, configuration: configuration, now: now, using: &services)
         case .currentReplica(let group, let replica, let configuration, let leader):
             replicas.learnReplica(
                 group, replica, configuration, from: leader, now: now, using: &services)
         case .dropReplica(let group, let replica):
             replicas.drop(group, replica, now: now, using: &services)
-        case .proposeDirectory(let command):
+        case .proposeMetadata(let command):
             replicas.propose(command, now: now, using: &services)
-        case .changeDirectoryMembers(let voters, let learners):
-            replicas.changeDirectoryMembers(
+        case .changeMetadataMembers(let voters, let learners):
+            replicas.changeMetadataMembers(
                 voters: voters, learners: learners, now: now, using: &services)
         case .transferLeadership(let group, let node):
             replicas.transfer(group, to: node, now: now, using: &services)
@@ -487,16 +487,16 @@ extension LoopCore {
         case .standing(let standing): services.cluster.standing = standing
         case .isolation(let isolation):
             StrandedClients.follow(isolation, replicas, subscribers, &services)
-        case .directory(let state): follow(state, now: now)
-        case .formerDirectory(let state):
+        case .metadata(let state): follow(state, now: now)
+        case .formerMetadata(let state):
             access.noteRecovered(state)
             adoptUsers(now: now)
-        case .quarantines, .replicaDropped, .changeDirectory, .formerPeers, .contradiction,
+        case .quarantines, .replicaDropped, .changeMetadata, .formerPeers, .contradiction,
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
         case .usersAreCurrent(let state):
-            if state.epoch > services.cluster.directory.epoch { follow(state, now: now) }
+            if state.epoch > services.cluster.metadata.epoch { follow(state, now: now) }
             replicas.noteMetadataCaughtUp(using: &services)
             access.noteRecovered(nil)
             adoptUsers(now: now)
@@ -522,12 +522,12 @@ extension LoopCore {
         if replicas.hasEvents { takeReplicaEvents(now: now) }
     }
 
-    /// Acts on a newer state of the directory.
-    private mutating func follow(_ state: DirectoryState, now: Moment) {
+    /// Acts on a newer state of the metadata.
+    private mutating func follow(_ state: ClusterMetadata, now: Moment) {
         let formerZero = services.cluster.plainDatabaseZero
         guard services.cluster.follow(state) else { return }
         if services.settings.fault != .channelsWithoutHub {
-            services.channelOwners.follow(level: state.level, now: now.boot)
+            services.channelOwners.follow(featureVersion: state.featureVersion, now: now.boot)
         }
         moveClients(from: formerZero, to: services.cluster.plainDatabaseZero)
         adoptUsers(now: now)
@@ -535,15 +535,15 @@ extension LoopCore {
         if state.isFormed { followShards(now: now) }
     }
 
-    /// Acts on the shards and slots that the directory has.
+    /// Acts on the shards and slots that the metadata has.
     mutating func followShards(now: Moment) {
-        replicas.followDirectory(now: now, using: &services)
+        replicas.followMetadata(now: now, using: &services)
         subscribers.followSlots(now: now.boot, using: &services)
     }
 
     /// Takes work from another event loop of this node.
     package mutating func received(relayed work: RelayedWork, from loop: Int, now: Moment) {
-        if !replicas.runState.isJournalEnded { receive(work, from: loop, now: now) }
+        if !replicas.runState.isWALEnded { receive(work, from: loop, now: now) }
         if replicas.hasEvents { takeReplicaEvents(now: now) }
     }
 

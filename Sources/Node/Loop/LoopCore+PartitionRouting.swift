@@ -32,7 +32,7 @@ extension LoopCore {
             replicas.shards[shard].ownedMachine.flushStrandsPartitions(
                 of: location.database, at: location.slot)
         else { return nil }
-        guard case .channel(let address) = services.connections[requester.session].origin else {
+        guard case .flow(let address) = services.connections[requester.session].origin else {
             return flushPartitions(request, row, of: location.database, for: requester, now: now)
         }
         return handBack(requester, to: address, sharding: [], of: Span(), in: location.database)
@@ -40,7 +40,7 @@ extension LoopCore {
 
     /// Refuses a forwarded request, and tells its client's node to ask the partitions.
     private mutating func handBack(
-        _ requester: Requester, to address: ChannelAddress, sharding: [UInt8], of key: Span<UInt8>,
+        _ requester: Requester, to address: FlowAddress, sharding: [UInt8], of key: Span<UInt8>,
         in database: DatabaseID
     ) -> Disposition {
         services.outbox.sendSharding(sharding, of: key, in: database, to: address)
@@ -62,7 +62,7 @@ extension LoopCore {
         // Partitions asked from here would leave no receipt.
         if sharding.isReady
             || use == .delete && services.connections[requester.session].pinnedAttempt != 0,
-            case .channel(let address) = services.connections[requester.session].origin
+            case .flow(let address) = services.connections[requester.session].origin
         {
             return handBack(
                 requester, to: address, sharding: sharding.bytes, of: request[keyIndex],
@@ -104,9 +104,11 @@ extension LoopCore {
         var known: (keyIndex: Int, sharding: StreamSharding?)?
         if isToBeSharded(request, row) {
             guard
-                database.isSharded || services.cluster.directory.level >= ApplyLevel.numberedStreams
+                database.isSharded
+                    || services.cluster.metadata.featureVersion >= FeatureVersion.numberedStreams
             else {
-                return waitForLevel(ApplyLevel.numberedStreams, of: row, for: requester, now: now)
+                return waitForFeatureVersion(
+                    FeatureVersion.numberedStreams, of: row, for: requester, now: now)
             }
             known = (1, nil)
         } else if !services.executor.table.isOfPartitions(row),

@@ -12,19 +12,19 @@ extension LoopCore {
     /// Adds the parts of other nodes and proxies to a standalone client's query.
     mutating func askPeers(_ query: NodeQuery, _ number: UInt64, now: Moment) {
         if case .killClients(let filter, _) = query, filter.ids == nil, !filter.isTypeOnly {
-            if !replicas.journal.isOpen || !services.cluster.directory.isFormed {
+            if !replicas.wal.isOpen || !services.cluster.metadata.isFormed {
                 gathers.setFailure(incompleteKill("this node is still starting"), of: number)
             } else if let node = PeerQueries.skippedNode(services) {
                 let cause = "node \(node) is unreachable or runs a release before 0.3.0"
                 gathers.setFailure(incompleteKill(cause), of: number)
             }
         }
-        guard replicas.journal.isOpen else { return }
+        guard replicas.wal.isOpen else { return }
         if case .monitor = query { pollForMonitors(for: number, now: now) }
         for part in PeerQuery.parts(of: query, isProxy: services.settings.proxyListener != nil) {
             if let id = part.targetClientID, services.isLocal(clientID: id) { continue }
             if case .invalidate = part,
-                services.cluster.directory.level < ApplyLevel.remoteRedirects
+                services.cluster.metadata.featureVersion < FeatureVersion.remoteRedirects
             {
                 continue
             }
@@ -72,7 +72,7 @@ extension LoopCore {
     }
 
     mutating func requestBaselines(now: Instant) {
-        guard services.settings.loopIndex == 0, replicas.journal.isOpen else { return }
+        guard services.settings.loopIndex == 0, replicas.wal.isOpen else { return }
         administration.peerCounters.requestBaselines(
             through: &peerQueries, now: now, using: &services)
     }
@@ -136,22 +136,22 @@ extension LoopCore {
 
     /// Runs `WAITAOF` or a polling `WAIT` for a client without pending replies.
     mutating func waitForFsyncs(
-        _ wish: FsyncWish, of groups: [GroupID], for index: SessionIndex, now: Moment
+        _ options: FsyncOptions, of groups: [GroupID], for index: SessionIndex, now: Moment
     )
         -> Disposition
     {
         let ticket = services.connections.reserveReply(for: Requester(index))
         let number = gathers.begin(
-            .fsyncs(wish), for: .client(ticket), asksOtherLoops: false, using: &services)
-        if wish.count <= wish.certainCount {
-            finishPart(number, .count(wish.certainCount))
+            .fsyncs(options), for: .client(ticket), asksOtherLoops: false, using: &services)
+        if options.count <= options.certainCount {
+            finishPart(number, .count(options.certainCount))
         } else {
             services.connections[index].waitNumber = number
             let mayBorrow =
                 services.cluster.hasSpreadKeys && services.connections[index].isStandaloneClient
-            let home = mayBorrow ? services.cluster.directory.shard(of: SpreadRules.homeSlot) : nil
+            let home = mayBorrow ? services.cluster.metadata.shard(of: SpreadRules.homeSlot) : nil
             fsyncWaits.begin(
-                wish, number: number, groups: groups, afterLoansOf: home, now: now.boot)
+                options, number: number, groups: groups, afterLoansOf: home, now: now.boot)
             fsyncWaits.poll(through: &peerQueries, now: now.boot, using: &services)
         }
         return dispositionOfQuery(of: index)

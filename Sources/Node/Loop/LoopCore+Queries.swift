@@ -57,10 +57,10 @@ extension LoopCore {
         let result: QueryResult
         switch query {
         case .keyCount: return `continue`(.keyCount(number), now: now)
-        case .replicas(let wish):
-            let isOwn = wish.connection.loop == services.settings.loopIndex
-            let session = isOwn ? services.connections.session(wish.connection.connection) : nil
-            replicas.wait(for: wish, of: session, number: number, now: now, using: &services)
+        case .replicas(let options):
+            let isOwn = options.connection.loop == services.settings.loopIndex
+            let session = isOwn ? services.connections.session(options.connection.connection) : nil
+            replicas.wait(for: options, of: session, number: number, now: now, using: &services)
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
         case .save(let second): return replicas.saves.request(second: second, gather: number)
@@ -76,7 +76,7 @@ extension LoopCore {
         case .logSyncs: result = .logSyncs(administration.fsyncBarrier.probe(&replicas))
         case .loans: result = .loans((borrower?.progress).map { [$0] } ?? [])
         case .keyspace: result = .keyspace(replicas.keyspaceCounts)
-        case .report(let wish): result = .report(report(for: wish))
+        case .report(let options): result = .report(report(for: options))
         case .executionCounts(let withCalls):
             result = .report(executionCounts(withCalls: withCalls))
         case .counterSamples(let withCalls):
@@ -145,8 +145,8 @@ extension LoopCore {
         case .monitor(let loop):
             subscribers.note(monitors: true, of: loop, using: &services)
             result = .done
-        case .keyCountInSlot(let slot) where replicas.isLent(slot),
-            .keysInSlot(let slot, _) where replicas.isLent(slot):
+        case .keyCountInSlot(let slot) where replicas.isOffloaded(slot),
+            .keysInSlot(let slot, _) where replicas.isOffloaded(slot):
             return deferredParts.append(DeferredPart(kind: .query(number, query), since: now.boot))
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
@@ -158,7 +158,7 @@ extension LoopCore {
     private mutating func finishPart(
         _ number: UInt64, _ result: QueryResult, of query: NodeQuery, now: Moment
     ) {
-        guard query.usesPeerCounters, services.settings.loopIndex == 0, replicas.journal.isOpen
+        guard query.usesPeerCounters, services.settings.loopIndex == 0, replicas.wal.isOpen
         else {
             return finishPart(number, result)
         }
@@ -169,14 +169,14 @@ extension LoopCore {
         if let counts { finishPart(number, counts) }
     }
 
-    private mutating func report(for wish: InfoWish) -> LoopReport {
-        var own = reporter.report(withCalls: wish.takesCalls, replicas, subscribers, services)
+    private mutating func report(for options: InfoOptions) -> LoopReport {
+        var own = reporter.report(withCalls: options.takesCalls, replicas, subscribers, services)
         own.add(services.executor.calls.caughtErrors)
         if services.settings.rdbLocation != nil {
             administration.rdbSaves.amend(
                 &own, isFirstLoop: services.settings.loopIndex == 0, replicas)
         }
-        if wish.countsAllShards { own.keyspace = replicas.keyspaceCounts }
+        if options.countsAllShards { own.keyspace = replicas.keyspaceCounts }
         return own
     }
 
@@ -225,11 +225,11 @@ extension LoopCore {
         let reply = services.connections.beginReply(query.ticket)
         if let error = query.error {
             services.connections.writer.error(error)
-        } else if case .report(let wish) = query.query, case .report(let total) = query.result {
+        } else if case .report(let options) = query.query, case .report(let total) = query.result {
             reporter.note(total: total)
             let info = InfoReply(
-                wish: wish, report: total, process: reporter.process, parameters: parameters,
-                evictionRule: replicas.memory.rules[wish.database])
+                options: options, report: total, process: reporter.process, parameters: parameters,
+                evictionRule: replicas.memory.rules[options.database])
             services.connections.writer.verbatim(info.text)
         } else {
             QueryReplies.write(
@@ -252,9 +252,11 @@ extension LoopCore {
 
     /// Whether all nodes, and the linked proxies, take part in cluster-wide controls.
     var allPeersKnowControls: Bool {
-        let level = ApplyLevel.clusterWideControls
-        return services.cluster.allKnow(level)
-            && services.outbox.bulkLinks.keys.allSatisfy { services.cluster.knows(level, $0) }
+        let featureVersion = FeatureVersion.clusterWideControls
+        return services.cluster.allKnow(featureVersion)
+            && services.outbox.bulkLinks.keys.allSatisfy {
+                services.cluster.knows(featureVersion, $0)
+            }
     }
 
     /// Runs a standalone client's `CLIENT PAUSE`.
@@ -296,7 +298,7 @@ extension LoopCore {
 
     mutating func updateWriteGate() {
         replicas.writeGate.isPaused = services.connections.clusterPause.isActive
-        replicas.writeGate.unreachableNodes = services.cluster.directory.nodes.keys.filter {
+        replicas.writeGate.unreachableNodes = services.cluster.metadata.nodes.keys.filter {
             services.outbox.bulkLinks[$0] == nil || services.cluster.absentNodes.contains($0)
         }
     }
@@ -311,7 +313,7 @@ extension LoopCore {
     }
 
     private mutating func advancePauses(now: Moment) {
-        let shards = services.cluster.directory.shards.keys
+        let shards = services.cluster.metadata.shards.keys
         for step in pauseCoordinator.advance(shards: shards, now: now) {
             switch step {
             case .ask(let notice, let ticket):
@@ -397,7 +399,7 @@ extension LoopCore {
         -> FanOut.Retry
     {
         .afterShardSplit(
-            [UInt8](copying: request.bytes), shardCount: services.cluster.directory.shards.count,
+            [UInt8](copying: request.bytes), shardCount: services.cluster.metadata.shards.count,
             in: database)
     }
 

@@ -28,7 +28,7 @@ extension LoopCore {
                 using: &services)
             askPeers(.tlsPolicy(policy), number, now: now)
             let asksAll = allPeersKnowControls && PeerQueries.skippedNode(services) == nil
-            finishPart(number, .count(asksAll && replicas.journal.isOpen ? 0 : 1))
+            finishPart(number, .count(asksAll && replicas.wal.isOpen ? 0 : 1))
         case nil: break
         }
     }
@@ -54,10 +54,10 @@ extension LoopCore {
 
     /// Warns when a proxy's zone has no node, which is most likely a typo.
     private mutating func checkOwnZone() {
-        let (zone, directory) = (services.settings.zone, services.cluster.directory)
+        let (zone, metadata) = (services.settings.zone, services.cluster.metadata)
         let isEmpty =
-            !zone.isEmpty && directory.isFormed
-            && !directory.nodes.values.contains { $0.labels.zone == zone }
+            !zone.isEmpty && metadata.isFormed
+            && !metadata.nodes.values.contains { $0.labels.zone == zone }
         guard !Swift.exchange(&administration.isOwnZoneEmpty, with: isEmpty), isEmpty else {
             return
         }
@@ -88,7 +88,7 @@ extension LoopCore {
         case .blockedRequest(let error):
             cancelBlockingRequest(of: index, denial: error.text, now: now)
             // A leader of an earlier release doesn't confirm the cancellation.
-            if services.cluster.directory.level < ApplyLevel.keepalives {
+            if services.cluster.metadata.featureVersion < FeatureVersion.keepalives {
                 services.connections.doom(index)
             }
         case nil: break

@@ -55,8 +55,8 @@ extension LoopCore {
         _ slot: SlotID, for requester: Requester, now: Moment
     ) -> Disposition? {
         if services.connections[requester.session].isStandaloneClient { return nil }
-        guard let group = services.cluster.directory.shard(of: slot) else {
-            return waitForLeader(.directory, for: requester, now: now)
+        guard let group = services.cluster.metadata.shard(of: slot) else {
+            return waitForLeader(.metadata, for: requester, now: now)
         }
         switch target(of: group, slot, now: now) {
         case .here, .loop: return nil
@@ -66,7 +66,7 @@ extension LoopCore {
 
     /// A node has refused a connection, so cluster clients should avoid it.
     package mutating func noteStop(of node: NodeID, now: Moment) {
-        guard services.cluster.directory.nodes[node] != nil, !failoverRouting.isStopped(node) else {
+        guard services.cluster.metadata.nodes[node] != nil, !failoverRouting.isStopped(node) else {
             return
         }
         failoverRouting.note(node, isStopped: true)

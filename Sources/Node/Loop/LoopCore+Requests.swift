@@ -27,7 +27,7 @@ extension LoopCore {
     ///   - bytes: What was read; not kept beyond the call.
     ///   - now: The time, read after the bytes were.
     package mutating func clientReceived(_ id: ConnectionID, _ bytes: Span<UInt8>, now: Moment) {
-        guard let index = services.connections.session(id), !replicas.runState.isJournalEnded,
+        guard let index = services.connections.session(id), !replicas.runState.isWALEnded,
             !services.connections[index].isClosing
         else { return }
         services.executor.present = now
@@ -503,7 +503,7 @@ extension LoopCore {
         var row = Int(hints.row)
         let disposition: Disposition
         if hints.path.isSimple,
-            let done = takeShortWay(request, row, for: requester, slot: hints.slot, now: now)
+            let done = takeFastPath(request, row, for: requester, slot: hints.slot, now: now)
         {
             disposition = done
         } else {
@@ -534,14 +534,14 @@ extension LoopCore {
         return disposition
     }
 
-    // MARK: The short way
+    // MARK: The fast path
 
     /// Does what ``route(_:for:slot:row:now:)`` would, with few questions: for a ``FastPath/isSimple`` request to which nothing special
     /// applies, on a shard that this loop leads.
     ///
     /// - Returns: `nil`, and nothing is done, for any other request.
     @inline(always)
-    private mutating func takeShortWay(
+    private mutating func takeFastPath(
         _ request: borrowing Request, _ row: Int, for requester: Requester, slot hint: SlotID?,
         now: Moment
     ) -> Disposition? {
@@ -551,7 +551,7 @@ extension LoopCore {
                 ? services.connections[index].hasSocket
                 : services.connections[index].isRemote && requester.formerWait == nil,
             RequestAdmission.allowsFastPath(
-                index, level: services.executor.table.rows[row].level, &services)
+                index, featureVersion: services.executor.table.rows[row].featureVersion, &services)
         else { return nil }
         let database = services.connections[index].database
         let slot =

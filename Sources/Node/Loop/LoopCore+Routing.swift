@@ -47,7 +47,8 @@ extension LoopCore {
         let index = requester.session
         let command = services.executor.table.rows[found]
         let verdict = RequestAdmission(index, &services).verdict(
-            level: command.level, needsAuthentication: command.needsAuthentication,
+            featureVersion: command.featureVersion,
+            needsAuthentication: command.needsAuthentication,
             runsWhileLoading: command.runsWhileLoading)
         switch verdict {
         case .unauthenticated:
@@ -55,7 +56,9 @@ extension LoopCore {
         case .notServing:
             return services.refuse(
                 requester, services.cluster.standing == .yields ? .otherCluster : .askingSeeds)
-        case .awaitsLevel: return waitForLevel(command.level, of: found, for: requester, now: now)
+        case .awaitsFeatureVersion:
+            return waitForFeatureVersion(
+                command.featureVersion, of: found, for: requester, now: now)
         case .needsScreening, .inTransaction, .admitted: break
         }
         if requester.sequence == nil, !services.connections[index].carriesSubrequests {
@@ -190,7 +193,7 @@ extension LoopCore {
         return .one(SpreadRules.homeSlot)
     }
 
-    /// Does a request that is no command's: another loop or node may send a transaction, a script with rights, or what it
+    /// Does a request that is no command's: another loop or node may send a transaction, a script with permissions, or what it
     /// needs of a sharded stream or of a shard's scripts.
     @inline(never)
     private mutating func routeOther(
@@ -212,7 +215,7 @@ extension LoopCore {
             row = found
             let isOfLoan = services.executor.table.rows[found].loanStep != nil
             guard !isOfLoan || services.cluster.hasHadRules else {
-                return waitForLeader(.directory, for: requester, now: now)
+                return waitForLeader(.metadata, for: requester, now: now)
             }
             var location = KeyLocation(
                 slot: slot, database: isOfLoan ? SpreadRules.database : .sharded)
@@ -270,7 +273,7 @@ extension LoopCore {
             let error = replicas.haltError(of: shard, using: services)
             return services.refuse(requester, error)
         }
-        if replicas.shards[shard].loan != nil {
+        if replicas.shards[shard].offload != nil {
             return holdBack(request, from: shard, for: requester, now: now)
         }
         if let use = services.executor.table.rows[row].indexUse,
@@ -373,8 +376,8 @@ extension LoopCore {
         {
             return .executed
         }
-        guard let group = services.cluster.directory.shard(of: location.slot) else {
-            return waitForLeader(.directory, for: requester, now: now)
+        guard let group = services.cluster.metadata.shard(of: location.slot) else {
+            return waitForLeader(.metadata, for: requester, now: now)
         }
         if let disposition = sendToPartitions(
             request, row, isWrite: isWrite, at: location, of: group, for: requester, now: now)
@@ -444,7 +447,7 @@ extension LoopCore {
         if route == .owner, services.executor.table.rows[row].isBlocking {
             route = .blockingAtOwner
         } else if route == .owner, mayReachOtherShards(row, from: index) {
-            route = .script(at: services.cluster.directory.shard(of: slot) ?? .directory)
+            route = .script(at: services.cluster.metadata.shard(of: slot) ?? .metadata)
         }
         return services.connections[index].beginRequest(on: route)
     }
@@ -477,8 +480,8 @@ extension LoopCore {
         _ request: borrowing Request, _ row: Int, isWrite: Bool, at location: KeyLocation,
         isForLeader: Bool = true, for requester: Requester, now: Moment
     ) -> Disposition {
-        guard let group = services.cluster.directory.shard(of: location.slot) else {
-            return waitForLeader(.directory, for: requester, now: now)
+        guard let group = services.cluster.metadata.shard(of: location.slot) else {
+            return waitForLeader(.metadata, for: requester, now: now)
         }
         let loop = services.cluster.loop(of: group)
         let target: ForwardTarget? =
@@ -512,15 +515,15 @@ extension LoopCore {
     mutating func waitForLeader(
         _ group: GroupID, for requester: Requester, now: Moment
     ) -> Disposition {
-        if let shard = replicas.shardIndexes[group], replicas.shards[shard].loan != nil,
+        if let shard = replicas.shardIndexes[group], replicas.shards[shard].offload != nil,
             replicas.shards[shard].isLeader
         {
             return .wait(.busy(group))
         }
         let waited = services.connections.waitedMilliseconds(
             requester.session, for: .leader(group), now: now)
-        // The directory is waited for only while there are no shards.
-        let isKnown = group != .directory && services.cluster.hasHadLeader(group)
+        // The metadata is waited for only while there are no shards.
+        let isKnown = group != .metadata && services.cluster.hasHadLeader(group)
         guard
             waited
                 >= (isKnown
@@ -543,11 +546,11 @@ extension LoopCore {
         return services.refuse(requester, isKnown ? .clusterDown : replicas.startError)
     }
 
-    /// Refuses a request that came over a channel: its client's node sends it again.
+    /// Refuses a request that came over a flow: its client's node sends it again.
     ///
     /// - Returns: `false` for another request.
     mutating func refuseForwarded(_ requester: Requester) -> Bool {
-        guard case .channel = services.connections[requester.session].origin,
+        guard case .flow = services.connections[requester.session].origin,
             let sequence = requester.sequence
         else { return false }
         incoming.refuse(
@@ -562,12 +565,12 @@ extension LoopCore {
     mutating func resendRefused(now: Moment) {
         for reference in forwarding.takeResending() {
             guard let index = services.connections.session(reference) else { continue }
-            for channel in 0..<forwarding.channelCount(of: index) {
+            for flow in 0..<forwarding.flowCount(of: index) {
                 let requests = forwarding.requestsToResend(
-                    of: index, channel, now: now, using: &services)
+                    of: index, flow, now: now, using: &services)
                 for record in requests {
                     guard resend(record, of: index, now: now),
-                        !forwarding.hasDetour(of: index, channel)
+                        !forwarding.hasDetour(of: index, flow)
                     else { break }
                 }
             }

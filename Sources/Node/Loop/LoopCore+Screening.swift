@@ -23,12 +23,12 @@ extension LoopCore {
         if services.connections[index].hasSocket,
             access.awaitsUsers(now: now, subscribers, &services)
         {
-            return .wait(.leader(.directory))
+            return .wait(.leader(.metadata))
         }
-        let rights = services.connections[index].rights
-        if let rights, !services.connections[index].transaction.isExecuting,
+        let permissions = services.connections[index].permissions
+        if let permissions, !services.connections[index].transaction.isExecuting,
             let error = Permissions.refusal(
-                of: request, row: found, by: rights, index, now: now, subscribers, &services)
+                of: request, row: found, by: permissions, index, now: now, subscribers, &services)
         {
             return services.refuse(requester, error)
         }
@@ -47,7 +47,8 @@ extension LoopCore {
         }
         if services.executor.table.rows[found].mayRunScript,
             services.connections[index].isOnReplicaPort,
-            let bytes = ReplicaPort.readOnlyForm(of: request, at: services.cluster.directory.level)
+            let bytes = ReplicaPort.readOnlyForm(
+                of: request, at: services.cluster.metadata.featureVersion)
         {
             var frame = RequestFrame()
             guard var readRow = services.executor.parseKept(bytes.span, into: &frame) else {
@@ -62,18 +63,18 @@ extension LoopCore {
             request, kind, for: requester, slot: hint, row: &row, now: now)
     }
 
-    /// Goes on with a request that is allowed. A script, a search or a capture rule takes its user's rights along; a queued one at `EXEC`.
+    /// Goes on with a request that is allowed. A script, a search or a capture rule takes its user's permissions along; a queued one at `EXEC`.
     mutating func dispatchAllowed(
         _ request: borrowing Request, _ kind: DispatchTable.Kind, for requester: Requester,
         slot hint: SlotID?, row: inout Int, now: Moment
     ) -> Disposition {
-        guard services.executor.table.rows[row].carriesRights,
+        guard services.executor.table.rows[row].carriesPermissions,
             !services.connections[requester.session].transaction.isOpen,
-            let rights = services.connections[requester.session].rights,
-            services.executor.table.rows[row].needsRights(
-                request, at: services.cluster.directory.level)
+            let permissions = services.connections[requester.session].permissions,
+            services.executor.table.rows[row].needsPermissions(
+                request, at: services.cluster.metadata.featureVersion)
         else { return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now) }
-        let bytes = ScriptRights.adding(rights, to: request)
+        let bytes = ScriptPermissions.adding(permissions, to: request)
         var frame = RequestFrame()
         guard services.executor.parseKept(bytes.span, into: &frame) == row else {
             preconditionFailure("a script with rights can't be read")

@@ -16,7 +16,7 @@ extension LoopCore {
         let index = requester.session
         if services.connections[index].isPublishing { return .wait(.replies) }
         if let use = scriptUse(of: request, row, from: index, now: now), !use.hasText,
-            let group = services.cluster.directory.shard(of: location.slot),
+            let group = services.cluster.metadata.shard(of: location.slot),
             scriptCache.hasDeliveries || scriptCache.needsDelivery(use.key, to: group),
             let disposition = deliver(
                 [use], to: [location.slot], row: row, for: requester, now: now)
@@ -37,7 +37,7 @@ extension LoopCore {
     @inline(always)
     func needsSeed(_ index: SessionIndex, in database: DatabaseID) -> Bool {
         services.cluster.spreads(database) && services.connections[index].hasSocket
-            && services.cluster.directory.level >= ApplyLevel.scriptSeeds
+            && services.cluster.metadata.featureVersion >= FeatureVersion.scriptSeeds
     }
 
     @inline(never)
@@ -107,7 +107,7 @@ extension LoopCore {
         else { return nil }
         switch form {
         case .id where !scriptCache.isEmpty: return .init(key: ScriptCache.key(of: request[1]))
-        case .text where services.cluster.directory.level >= ApplyLevel.longCommands:
+        case .text where services.cluster.metadata.featureVersion >= FeatureVersion.longCommands:
             return scriptCache.noteText(request[1], now: now.boot, into: &services.outbox).map {
                 .init(key: $0, hasText: true)
             }
@@ -122,12 +122,12 @@ extension LoopCore {
         let (index, command) = (requester.session, services.executor.table.commands[row])
         guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
         do throws(CommandError) {
-            guard services.cluster.directory.level >= ApplyLevel.scripts else {
+            guard services.cluster.metadata.featureVersion >= FeatureVersion.scripts else {
                 let answer = try StorePlan.answerWithoutFunctions(request, command)
                 return services.answer(requester) { $0.connections.writer.write(answer) }
             }
             let slots = services.cluster.shardSlots
-            guard !slots.isEmpty else { return waitForLeader(.directory, for: requester, now: now) }
+            guard !slots.isEmpty else { return waitForLeader(.metadata, for: requester, now: now) }
             let database = services.connections[index].database
             let own = services.cluster.spreads(database) ? nil : database.slot
             if command.storeOperation == .findScripts {
@@ -168,7 +168,7 @@ extension LoopCore {
         if let progress = scriptCache.progress(of: client, sequence: sequence) {
             return progress == .running ? .wait(.turn) : nil
         }
-        let groups = slots.compactMap { services.cluster.directory.shard(of: $0) }
+        let groups = slots.compactMap { services.cluster.metadata.shard(of: $0) }
         let needed = uses.filter { use in
             groups.contains { scriptCache.needsDelivery(use.key, to: $0) }
         }

@@ -11,7 +11,7 @@ package import Sessions
 package import ShardState
 import Topology
 
-/// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their journal.
+/// What a loop does: it talks to clients, hosts the replicas pinned to it, and keeps their WAL.
 ///
 /// A state machine without I/O or clock. Events come with the time; what must happen is collected
 /// as ``LoopEffect``s and handed out by ``takeEffects()``.
@@ -23,7 +23,7 @@ package struct LoopCore: ~Copyable {
     var services: LoopServices
     var replicas: Replicas
     var forwarding = Forwarding()
-    var incoming = IncomingChannels()
+    var incoming = IncomingFlows()
     var settler = Settler()
     var followerReads = FollowerReads()
     var staleReads = StaleReads()
@@ -60,12 +60,12 @@ package struct LoopCore: ~Copyable {
     var reporter: LoopReporter
     var administration: LoopAdministration
 
-    /// Restores the loop's state from its journal.
+    /// Restores the loop's state from its WAL.
     ///
     /// - Parameters:
     ///   - settings: Fixed for the life of the process.
-    ///   - recovery: What the journal holds.
-    ///   - disk: Where the journal's snapshots are read from.
+    ///   - recovery: What the WAL holds.
+    ///   - disk: Where the WAL's snapshots are read from.
     ///   - crashes: What this node's processes, of this build's version, were applying when they ended;
     ///     one for each time.
     ///   - bootID: Which boot of the machine this is.
@@ -73,7 +73,7 @@ package struct LoopCore: ~Copyable {
     ///   - now: The time.
     /// - Throws: ``StopReason/unusable(_:)`` when a snapshot can't be read.
     package init(
-        settings: LoopSettings, recovery: consuming Journal.Recovery, disk: some JournalDisk,
+        settings: LoopSettings, recovery: consuming WriteAheadLog.Recovery, disk: some WALDisk,
         crashes: [CrashMark] = [], bootID: UInt64, seed: UInt64, now: Moment
     ) throws(LoopStartFailure) {
         reporter = LoopReporter(now: now.boot)
@@ -94,19 +94,19 @@ package struct LoopCore: ~Copyable {
 
     /// Starts the loop; called once, before any other event.
     package mutating func start(now: Moment) {
-        if !replicas.publishRecoveredDirectory(using: &services) { noteClientLimit() }
+        if !replicas.publishRecoveredMetadata(using: &services) { noteClientLimit() }
         endTurn(now: now)
     }
 
     /// Lets time pass: elections, heartbeats, timeouts. Called every 10 ms, or every 50 ms while ``idleMark`` stays the same.
     package mutating func tick(now: Moment) {
-        if replicas.runState.isJournalEnded { return }
+        if replicas.runState.isWALEnded { return }
         services.executor.present = now
         services.stalls.tick(now: now.boot)
         tickQueries(now: now.boot)
         tickControls(now: now)
         // What was recovered may be in the page cache alone: nothing may rely on it before the
-        // journal's opening batch has made it durable.
+        // WAL's opening batch has made it durable.
         guard replicas.tickDisk(now: now, using: &services) else {
             replicas.reportClosedLog(now: now, using: &services)
             return
@@ -147,11 +147,11 @@ package struct LoopCore: ~Copyable {
         scriptSeeds.tick(now: now.boot)
         scriptCache.tick(now: now.boot, services.connections)
         replicas.keepSnapshots(now: now, using: &services)
-        var busy = replicas.paceLoans(
+        var busy = replicas.paceOffloads(
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
         if borrower?.wants.isTransferring(now: now.boot) == true,
-            let home = services.cluster.directory.shard(of: SpreadRules.homeSlot)
+            let home = services.cluster.metadata.shard(of: SpreadRules.homeSlot)
         {
             busy.append(home)
         }
@@ -217,7 +217,7 @@ package struct LoopCore: ~Copyable {
             takeReplicaEvents(now: now)
             // Requests that need an entry of their own come before those that fill the next one.
             resumeSuspended(now: now)
-            replicas.endJournal(now: now, using: &services)
+            replicas.endWAL(now: now, using: &services)
         }
         let hasExchanged = exchangeMessages(now: now)
         while let index = services.connections.takeDoomed() { drop(index, now: now) }
@@ -294,7 +294,7 @@ package struct LoopCore: ~Copyable {
 
     /// A worker thread has run the job of a ``LoopEffect/work(_:)``.
     package mutating func jobFinished(_ job: WorkerJob, now: Moment) {
-        if replicas.runState.hasFailed || replicas.runState.isJournalEnded { return }
+        if replicas.runState.hasFailed || replicas.runState.isWALEnded { return }
         services.executor.present = now
         services.executor.calls.pause()
         replicas.finish(job, now: now, using: &services)
@@ -359,7 +359,7 @@ package struct LoopCore: ~Copyable {
     /// A forwarded request was certainly not done.
     private mutating func requestNotDone(_ ticket: ReplyTicket, isDetour: Bool, now: Moment) {
         guard let index = services.connections.session(ticket.session) else { return }
-        if case .channel = services.connections[index].origin {
+        if case .flow = services.connections[index].origin {
             incoming.refuse(
                 index, from: ForwardNumber(sequence: ticket.sequence), isDetour: isDetour,
                 using: &services)
@@ -376,7 +376,7 @@ package struct LoopCore: ~Copyable {
     ) {
         guard let index = services.connections.session(ticket.session) else { return }
         switch services.connections[index].origin {
-        case .channel(let address):
+        case .flow(let address):
             services.outbox.sendWaiting(
                 ForwardNumber(sequence: ticket.sequence), request: request, as: number, to: address)
         case .client, .split:
@@ -444,7 +444,7 @@ package struct LoopCore: ~Copyable {
 
     // MARK: Stopping
 
-    /// Makes a clean stop: what is accepted is written, and the journal says so at its end. The
+    /// Makes a clean stop: what is accepted is written, and the WAL says so at its end. The
     /// shell exits once ``hasStopped`` holds.
     package mutating func stop(now: Moment) {
         replicas.runState.requestStop()
@@ -461,6 +461,6 @@ package struct LoopCore: ~Copyable {
 
     /// Whether everything that ``stop(now:)`` asked for is done.
     package var hasStopped: Bool {
-        replicas.runState.isJournalEnded && replicas.diskQueue.inFlightCount == 0
+        replicas.runState.isWALEnded && replicas.diskQueue.inFlightCount == 0
     }
 }

@@ -54,9 +54,9 @@ struct LoopRelay {
                     ForwardFrame.append(unblock: ending, key, to: &$0)
                 }
             } ?? false
-        case .wishes(let place):
+        case .interests(let place):
             append(for: place.group, services) {
-                ForwardFrame.append(.wishes, place.chunk(in: frame), to: &$0)
+                ForwardFrame.append(.interests, place.chunk(in: frame), to: &$0)
             }
         case .settle(let key, let range):
             append(for: key.group, services) {

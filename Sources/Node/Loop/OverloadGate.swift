@@ -171,11 +171,11 @@ struct OverloadGate {
                     : slot ?? SlotID(key: request[key])
             }
             return AdmissionLane.Name(
-                group: slot.flatMap { services.cluster.directory.shard(of: $0) },
+                group: slot.flatMap { services.cluster.metadata.shard(of: $0) },
                 isBrief: !row.isMetered && byteCount == bytes.count)
         }
         return AdmissionLane.Name(
-            group: database.slot.flatMap { services.cluster.directory.shard(of: $0) },
+            group: database.slot.flatMap { services.cluster.metadata.shard(of: $0) },
             isBrief: false)
     }
 }

@@ -34,7 +34,7 @@ enum PipelineRuns {
             services.connections.replyWaitReason(of: index) == nil,
             let firstSlot = fixedSlot ?? first.slot,
             !hasRules || services.connections[index].beginRequest(on: SpreadRoute(firstSlot)),
-            let group = services.cluster.directory.shard(of: firstSlot)
+            let group = services.cluster.metadata.shard(of: firstSlot)
         {
             let countLimit =
                 services.settings.pendingReplyCount - services.connections[index].pendingReplyCount
@@ -51,7 +51,7 @@ enum PipelineRuns {
                     || services.executor.table.rows[Int(hints.row)].kind.isWrite == run.isWrite,
                 let slot = fixedSlot ?? hints.slot,
                 slot == firstSlot
-                    || services.cluster.directory.shard(of: slot) == group
+                    || services.cluster.metadata.shard(of: slot) == group
                         && (!hasRules || SpreadRoute(slot) == SpreadRoute(firstSlot))
             {
                 run.append(slot: slot, byteCount: Int(parsed.byteCount))
@@ -166,12 +166,12 @@ enum PipelineRuns {
     ) -> Int {
         let location = KeyLocation(sharded: ChannelOwners.hubSlot)
         let shard = replicas.shard(of: location.slot)
-        guard services.settings.takesShortWay, row >= 0,
+        guard services.settings.takesFastPath, row >= 0,
             services.executor.table.heard[Int(row)].message == .publish,
             services.channelOwners.usesHub, services.connections[index].isOrdinary,
             services.connections[index].publishedEnd == services.connections[index].replies.next,
             services.connections[index].isStandaloneClient,
-            services.connections[index].rights == nil,
+            services.connections[index].permissions == nil,
             services.connections[index].muting.isIdle,
             services.connections.replyWaitReason(of: index) == nil,
             let group = services.cluster.channelHub,
@@ -296,23 +296,23 @@ enum PipelineRuns {
         return used
     }
 
-    /// Serves the forwarded simple reads of one channel that `ahead` has next, and encodes their replies in place.
+    /// Serves the forwarded simple reads of one flow that `ahead` has next, and encodes their replies in place.
     ///
     /// - Returns: Where the last served one ends in `frame`; `nil` if none was served.
     @inline(never)
     static func read(
         _ ahead: inout RequestsAhead<ForwardedAhead>, in frame: Span<UInt8>, of index: SessionIndex,
-        now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingChannels,
+        now: Moment, _ replicas: inout Replicas, _ incoming: inout IncomingFlows,
         _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int? {
         guard let next = ahead.peek()?.note, next.path == .read, case let first = next.item,
             !first.isSubrequest,
-            case .channel(let address) = services.connections[index].origin,
+            case .flow(let address) = services.connections[index].origin,
             RequestAdmission.allowsRun(index, &services),
             services.connections[index].waitReason == nil, !services.outbox.hasLongItems,
             !services.connections.hasCancelledWaits,
             let term = incoming.term(ifNext: first.number, in: index),
-            replicas.leads(first.location.slot, in: first.channel.group, term: term, now: now),
+            replicas.leads(first.location.slot, in: first.flow.group, term: term, now: now),
             let shard = replicas.shard(of: first.location.slot),
             replicas.servesAtOnce(shard, for: index, now: now, services), !services.isTurnSpent,
             !services.cluster.hasHadRules
@@ -333,7 +333,7 @@ enum PipelineRuns {
             !services.isTurnSpent
         {
             if item.head != head {
-                guard item.channel == first.channel, item.version == first.version,
+                guard item.flow == first.flow, item.version == first.version,
                     item.touchesKeys == first.touchesKeys, !item.isSubrequest,
                     item.location.database == first.location.database
                         || !services.cluster.hasHadRules
@@ -358,8 +358,8 @@ enum PipelineRuns {
             (count, number.number) = (count &+ 1, number.number &+ 1)
             reader.finish(
                 request, command,
-                isFollowed: ahead.peek(after: count)?.note.item.channel.connection
-                    == first.channel.connection, &services)
+                isFollowed: ahead.peek(after: count)?.note.item.flow.connection
+                    == first.flow.connection, &services)
         }
         var items = exchange(&services.connections.writer.buffer, with: ByteBuffer())
         services.outbox.send(replies: items.span.extracting(first: itemByteCount), to: address)

@@ -28,18 +28,20 @@ enum ReplicaPort {
     /// The advertised port, for a client that is connected to it.
     static func port(of index: SessionIndex, _ services: borrowing LoopServices) -> UInt16? {
         guard services.connections[index].isOnReplicaPort else { return nil }
-        return services.cluster.directory.sentinels.replicaPorts[services.settings.nodeID]?.port
+        return services.cluster.metadata.sentinels.replicaPorts[services.settings.nodeID]?.port
     }
 
     /// The `_RO` variant of a script call; `nil` for other requests. A replica runs a script until its first write.
     ///
     /// The mark makes that write fail with `-READONLY`, on which clients look for the master again.
-    static func readOnlyForm(of request: borrowing Request, at level: UInt16) -> [UInt8]? {
+    static func readOnlyForm(of request: borrowing Request, at featureVersion: UInt16) -> [UInt8]? {
         guard let command = CommandTable.standard.command(named: request[0]),
             case .script(.run) = command.body, !command.flags.contains(.readonly)
         else { return nil }
         var name = Array((command.name.uppercased() + "_RO").utf8)
-        if level >= ApplyLevel.replicaScripts { name.append(ScriptRights.replicaPortMark) }
+        if featureVersion >= FeatureVersion.replicaScripts {
+            name.append(ScriptPermissions.replicaPortMark)
+        }
         var bytes: [UInt8] = []
         bytes.append(request: [name] + (1..<request.count).map { request.copy($0) })
         return bytes

@@ -13,7 +13,7 @@ struct RequestAdmission {
         /// The node doesn't know yet whether its cluster is the intended one, or knows that it isn't.
         case notServing
         /// Some node of the cluster may not know the command.
-        case awaitsLevel
+        case awaitsFeatureVersion
         /// ACLs, `CLIENT PAUSE`, monitors or subscriptions may apply, depending on the request.
         case needsScreening
         case inTransaction
@@ -25,17 +25,19 @@ struct RequestAdmission {
     var isInTransaction: Bool
     var isServing: Bool
     var needsScreening: Bool
-    var clusterLevel: UInt16
+    var clusterFeatureVersion: UInt16
 
-    /// The defaults describe the most restricted command, so a session that is admitted with them may run any command up to `level`.
+    /// The defaults describe the most restricted command, so a session that is admitted with them may run any command up to `featureVersion`.
     @inline(always)
-    func verdict(level: UInt16, needsAuthentication: Bool = true, runsWhileLoading: Bool = false)
+    func verdict(
+        featureVersion: UInt16, needsAuthentication: Bool = true, runsWhileLoading: Bool = false
+    )
         -> Verdict
     {
         if needsAuthentication, !isAuthenticated { return .unauthenticated }
         // A forwarded request was admitted by its client's node.
         if !isServing, !runsWhileLoading, hasSocket { return .notServing }
-        if level > clusterLevel { return .awaitsLevel }
+        if featureVersion > clusterFeatureVersion { return .awaitsFeatureVersion }
         if needsScreening { return .needsScreening }
         return isInTransaction ? .inTransaction : .admitted
     }
@@ -49,18 +51,19 @@ extension RequestAdmission {
         isInTransaction = services.connections[session].transaction.isOpen
         isServing = services.cluster.standing == .serves
         needsScreening = services.connections.needsScreening
-        clusterLevel = services.cluster.directory.level
+        clusterFeatureVersion = services.cluster.metadata.featureVersion
     }
 
-    /// Whether the session's simple requests, of commands up to `level`, may skip general routing.
+    /// Whether the session's simple requests, of commands up to `featureVersion`, may skip general routing.
     @inline(always)
     static func allowsFastPath(
-        _ session: SessionIndex, level: UInt16, _ services: inout LoopServices
+        _ session: SessionIndex, featureVersion: UInt16, _ services: inout LoopServices
     )
         -> Bool
     {
-        guard services.settings.takesShortWay,
-            case .admitted = RequestAdmission(session, &services).verdict(level: level)
+        guard services.settings.takesFastPath,
+            case .admitted = RequestAdmission(session, &services).verdict(
+                featureVersion: featureVersion)
         else { return false }
         // Only general routing looks for the keys of known sharded streams.
         guard services.connections[session].forwardsToPeers else { return true }
@@ -71,7 +74,7 @@ extension RequestAdmission {
     /// The same for a whole run, whatever its commands.
     @inline(always)
     static func allowsRun(_ session: SessionIndex, _ services: inout LoopServices) -> Bool {
-        allowsFastPath(session, level: ApplyLevel.newestCommand, &services)
+        allowsFastPath(session, featureVersion: FeatureVersion.newestCommand, &services)
             && services.connections[session].muting.isIdle
     }
 }

@@ -7,7 +7,7 @@ import ShardState
 /// The leader's side of a settlement: it answers each ``SettleQuery`` once nothing more of its attempt can take effect.
 ///
 /// For an attempt of an earlier term, that is when the first entry of this term is applied. An attempt of this term has been
-/// fenced by ``IncomingChannels``; a `settle` command is logged behind its requests, and ends its wait.
+/// fenced by ``IncomingFlows``; a `settle` command is logged behind its requests, and ends its wait.
 struct Settler {
     private struct Pending {
         enum Stage {
@@ -17,7 +17,7 @@ struct Settler {
         }
 
         var query: SettleQuery
-        var address: ChannelAddress
+        var address: FlowAddress
         var askedAt: Instant
         var stage = Stage.received
     }
@@ -32,7 +32,7 @@ struct Settler {
     var isIdle: Bool { pending.isEmpty }
 
     /// A query may be repeated any number of times.
-    mutating func receive(_ query: SettleQuery, from address: ChannelAddress, now: Instant) {
+    mutating func receive(_ query: SettleQuery, from address: FlowAddress, now: Instant) {
         pending[query.pin.attempt] = Pending(query: query, address: address, askedAt: now)
     }
 
@@ -69,7 +69,8 @@ struct Settler {
                 }
                 continue
             }
-            if item.stage == .received, view.term == pin.term, view.level >= ApplyLevel.failover,
+            if item.stage == .received, view.term == pin.term,
+                view.featureVersion >= FeatureVersion.failover,
                 !view.isPaused, !view.lacksRoom,
                 replicas.shards[shard].longRequest?.tag.attempt != pin.attempt
             {
@@ -100,13 +101,13 @@ struct Settler {
 
     /// Trims receipts and message backlogs, and tells other nodes how far the shards have applied (``Verdict/Sent/since``).
     mutating func tick(
-        _ replicas: borrowing Replicas, _ incoming: borrowing IncomingChannels, now: Instant,
+        _ replicas: borrowing Replicas, _ incoming: borrowing IncomingFlows, now: Instant,
         using services: inout LoopServices
     ) {
         guard now.milliseconds(since: lastTickAt) >= 100 || replicas.roster.isSweep else { return }
         lastTickAt = now
         trimReceipts(of: replicas, loopCount: services.settings.loopCount, now: now)
-        guard services.cluster.directory.level >= ApplyLevel.failover else { return }
+        guard services.cluster.metadata.featureVersion >= FeatureVersion.failover else { return }
         for shard in replicas.roster.due(orAll: exchange(&isRepublishing, with: false))
         where replicas.shards[shard].isLeader && replicas.shards[shard].isOfShard {
             let (group, index) = (replicas.shards[shard].group, replicas.shards[shard].appliedIndex)

@@ -88,7 +88,7 @@ enum StrandedClients {
 extension Isolation {
     /// Without a slot: whether any shard serves.
     fileprivate func serves(_ slot: SlotID?, _ cluster: borrowing ClusterView) -> Bool {
-        guard let slot, let shard = cluster.directory.shard(of: slot) else {
+        guard let slot, let shard = cluster.metadata.shard(of: slot) else {
             return !servingShards.isEmpty
         }
         return servingShards.contains(shard)

@@ -47,7 +47,7 @@ enum ACLCommand {
     ) throws(CommandError) -> NodeQuery {
         let isClusterWide =
             services.connections[index].isStandaloneClient
-            && services.cluster.allKnow(ApplyLevel.clusterWideControls)
+            && services.cluster.allKnow(FeatureVersion.clusterWideControls)
         if request.count > 2, request[2].equalsIgnoringCase(text: "reset") {
             return isClusterWide ? .resetClusterAccessLog : .resetAccessLog
         }
@@ -67,7 +67,7 @@ enum ACLCommand {
         case "cat": try UserReplies.categories(request, into: &services.connections.writer)
         case "dryrun":
             guard let named else { throw CommandError("ERR User '\(request.text(2))' not found") }
-            try UserReplies.dryRun(request, named.rights, into: &services.connections.writer)
+            try UserReplies.dryRun(request, named.permissions, into: &services.connections.writer)
         case "genpass":
             guard let draw = services.settings.drawSecret else {
                 throw CommandError("ERR this node has no source of secrets")
@@ -89,7 +89,7 @@ enum ACLCommand {
                     + "each line of the file as ACL SETUSER")
         case "save"
         where access.hasDeclaredUsers
-            || DeclaredUsersMarker.isSetForAnyNode(in: services.cluster.directory):
+            || DeclaredUsersMarker.isSetForAnyNode(in: services.cluster.metadata):
             throw CommandError(
                 "ERR Martlet does not write the ACL file or redis.conf, and the next start resets the users that they declare: "
                     + "edit the file. All other users are saved already")

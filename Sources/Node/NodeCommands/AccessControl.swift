@@ -105,15 +105,15 @@ struct AccessControl {
     }
 
     /// Sets the metadata that results from the whole log at startup; `nil` once the node has caught up.
-    mutating func noteRecovered(_ state: DirectoryState?) {
+    mutating func noteRecovered(_ state: ClusterMetadata?) {
         recovered = state.map { ($0.epoch, $0.users) }
     }
 
     /// Adopts the newest known users, and returns whether logins must be refreshed.
     mutating func followMetadata(_ services: inout LoopServices) -> Bool {
-        let directory = services.cluster.directory
-        let newer = recovered.flatMap { $0.epoch > directory.epoch ? $0.users : nil }
-        guard users.follow(newer ?? directory.users) else { return false }
+        let metadata = services.cluster.metadata
+        let newer = recovered.flatMap { $0.epoch > metadata.epoch ? $0.users : nil }
+        guard users.follow(newer ?? metadata.users) else { return false }
         noteRestrictions(&services)
         return true
     }
@@ -122,7 +122,7 @@ struct AccessControl {
     mutating func startWaiting(
         now: Moment, _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) {
-        guard knowledge == .none, services.cluster.directory.isCreated || recovered != nil else {
+        guard knowledge == .none, services.cluster.metadata.isCreated || recovered != nil else {
             return
         }
         let patience = services.settings.userPatienceMilliseconds
@@ -144,25 +144,26 @@ struct AccessControl {
         }
         guard let entry = users.entries[login.user], entry.createdEpoch == login.createdEpoch
         else { return .user }
-        guard entry.rights !== login.rights else { return nil }
-        services.connections[index].changeClient { $0.login.rights = entry.rights }
-        guard let rights = entry.rights else { return nil }
-        guard subscribers.mayGoOn(index, by: rights) else { return .subscription }
+        guard entry.permissions !== login.permissions else { return nil }
+        services.connections[index].changeClient { $0.login.permissions = entry.permissions }
+        guard let permissions = entry.permissions else { return nil }
+        guard subscribers.mayGoOn(index, by: permissions) else { return .subscription }
         if subscribers.listens(index), subscribers.clients[index].isMonitor,
             Permissions.refusal(
-                ofKept: monitorRequest, by: rights, index, now: now, subscribers, &services) != nil
+                ofKept: monitorRequest, by: permissions, index, now: now, subscribers, &services)
+                != nil
         {
             return .subscription
         }
         guard services.connections[index].blocking.isStarted else { return nil }
         let request = services.connections[index].blocking.request
         return Permissions.refusal(
-            ofKept: request, by: rights, index, now: now, subscribers, &services
+            ofKept: request, by: permissions, index, now: now, subscribers, &services
         ).map(Revocation.blockedRequest)
     }
 
-    func change(_ kind: UserWish.Kind) -> ServerAction {
-        .changeMetadata(.users(UserWish(kind: kind, setting: users.setting)))
+    func change(_ kind: UserRequest.Kind) -> ServerAction {
+        .changeMetadata(.users(UserRequest(kind: kind, setting: users.setting)))
     }
 
     private func noteRestrictions(_ services: inout LoopServices) {

@@ -99,7 +99,7 @@ enum ClientList {
     private static func localAddress(of index: SessionIndex, _ services: borrowing LoopServices)
         -> String
     {
-        guard let node = services.cluster.directory.nodes[services.settings.nodeID],
+        guard let node = services.cluster.metadata.nodes[services.settings.nodeID],
             case .client(let listener, _) = services.connections[index].origin
         else { return services.settings.proxyListener?.description ?? "?:0" }
         let own = services.cluster.primaries(on: node.id).dropFirst(services.settings.loopIndex)
@@ -107,7 +107,7 @@ enum ClientList {
         return switch listener {
         case .plain: node.addresses.plain.description
         case .replica:
-            services.cluster.directory.sentinels.replicaPorts[node.id]?.description ?? "?:0"
+            services.cluster.metadata.sentinels.replicaPorts[node.id]?.description ?? "?:0"
         case .cluster: node.addresses.cluster.description
         case .loop: own?.address.description ?? "?:0"
         }

@@ -14,11 +14,11 @@ enum ClusterCommand {
     ) throws(CommandError) -> ServerAction? {
         if isAboutKeysInSlot(request) { return .query(try keysQuery(request)) }
         // The slot map waits for an election. Clients retry without a pause, and would soon give up.
-        let shards = services.cluster.directory.shards.keys
+        let shards = services.cluster.metadata.shards.keys
         guard ["SLOTS", "SHARDS", "NODES"].contains(request.text(1).uppercased()),
-            routing.holds(index, for: shards, as: .leader(.directory), now: now, services)
+            routing.holds(index, for: shards, as: .leader(.metadata), now: now, services)
         else { return nil }
-        return .done(.wait(.leader(.directory)))
+        return .done(.wait(.leader(.metadata)))
     }
 
     static func isAboutKeysInSlot(_ request: borrowing Request) -> Bool {

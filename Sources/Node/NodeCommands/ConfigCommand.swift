@@ -64,7 +64,7 @@ struct ConfigCommand {
     private func value(of name: String) -> String {
         if isStandaloneClient, name.lowercased() == "cluster-enabled" { return "no" }
         guard isStandaloneClient, name.lowercased() == "port",
-            let node = cluster.directory.nodes[parameters.settings.nodeID]
+            let node = cluster.metadata.nodes[parameters.settings.nodeID]
         else { return parameters.value(ofParameter: name) }
         return "\(replicaPort ?? node.plain.port)"
     }
@@ -77,8 +77,9 @@ struct ConfigCommand {
         if values.isEmpty { return nil }
         if values.contains(where: { $0.name == "requirepass" }) {
             guard request.count == 4 else { throw .config("requirepass", "it must be set alone") }
-            guard cluster.directory.level >= ApplyLevel.users else {
-                throw .config("requirepass", cluster.levelText(ApplyLevel.users, for: "users"))
+            guard cluster.metadata.featureVersion >= FeatureVersion.users else {
+                throw .config(
+                    "requirepass", cluster.featureVersionText(FeatureVersion.users, for: "users"))
             }
             let rule =
                 request[3].isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + request.copy(3)
@@ -159,15 +160,17 @@ struct ConfigCommand {
         guard isOfZones || parameter.name == ParameterTable.staleUsers.name, !value.isEmpty else {
             return
         }
-        let level = ApplyLevel.proximity
+        let featureVersion = FeatureVersion.proximity
         guard
-            cluster.directory.level >= level || cluster.allKnow(level) && cluster.mayRise(to: level)
+            cluster.metadata.featureVersion >= featureVersion
+                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
         else {
-            throw .config(parameter.name, cluster.levelText(level, for: parameter.name))
+            throw .config(
+                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
         }
         if isOfZones {
             let known =
-                cluster.directory.nodes.values.map(\.labels.zone) + cluster.directory.leaderZones
+                cluster.metadata.nodes.values.map(\.labels.zone) + cluster.metadata.leaderZones
             guard
                 let zone = value.split(separator: " ").first(where: { !known.contains(String($0)) })
             else { return }
@@ -188,14 +191,18 @@ struct ConfigCommand {
     private func key(toStore value: String, of parameter: Parameter) throws(CommandError) -> String
     {
         guard parameter.name == ParameterTable.minReplicas.name else { return parameter.storedName }
-        let (key, level) = (ParameterTable.minReplicasKey, ApplyLevel.clusterWideControls)
+        let (key, featureVersion) = (
+            ParameterTable.minReplicasKey, FeatureVersion.clusterWideControls
+        )
         if value == parameter.standard {
-            return cluster.directory.parameters[key] == nil ? parameter.name : key
+            return cluster.metadata.parameters[key] == nil ? parameter.name : key
         }
         guard
-            cluster.directory.level >= level || cluster.allKnow(level) && cluster.mayRise(to: level)
+            cluster.metadata.featureVersion >= featureVersion
+                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
         else {
-            throw .config(parameter.name, cluster.levelText(level, for: parameter.name))
+            throw .config(
+                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
         }
         return key
     }
@@ -203,13 +210,13 @@ struct ConfigCommand {
     /// Refuses a work limit with which an older leader would block its event loop for seconds.
     private func checkWorkLimit(_ parameter: Parameter, _ value: String) throws(CommandError) {
         guard parameter.name == "script-work-limit", let limit = UInt32(value),
-            cluster.directory.isFormed,
-            ScriptTerms(workLimit: limit).supported(at: cluster.directory.level).workLimit
+            cluster.metadata.isFormed,
+            ScriptTerms(workLimit: limit).supported(at: cluster.metadata.featureVersion).workLimit
                 != limit
         else { return }
         throw .config(
             parameter.name,
-            cluster.levelText(ApplyLevel.longCommands, for: "so high a limit"))
+            cluster.featureVersionText(FeatureVersion.longCommands, for: "so high a limit"))
     }
 
     /// Refuses rules for eviction that this cluster can't follow.
@@ -217,9 +224,11 @@ struct ConfigCommand {
         guard ["maxmemory-policy", "maxmemory-databases"].contains(parameter.name),
             value != parameter.standard
         else { return }
-        let directory = cluster.directory
-        if directory.isFormed, directory.level < ApplyLevel.eviction {
-            throw .config(parameter.name, cluster.levelText(ApplyLevel.eviction, for: "eviction"))
+        let metadata = cluster.metadata
+        if metadata.isFormed, metadata.featureVersion < FeatureVersion.eviction {
+            throw .config(
+                parameter.name, cluster.featureVersionText(FeatureVersion.eviction, for: "eviction")
+            )
         }
         guard case .databaseRules = parameter.kind else { return }
         do throws(EvictionRules.Failure) {

@@ -63,7 +63,7 @@ enum ConnectionCommands {
 
     /// `MODULE LIST`. Libraries look for RedisJSON and RediSearch there before they use documents and indexes.
     static func listModules(_ services: inout LoopServices) {
-        guard services.cluster.directory.level >= ApplyLevel.json else {
+        guard services.cluster.metadata.featureVersion >= FeatureVersion.json else {
             return services.connections.writer.array(0)
         }
         services.connections.writer.array(CommandCatalog.linked.modules.count)

@@ -31,7 +31,7 @@ struct EffectiveParameters {
         if parameter.name == "maxclients" { return "\(clientLimit)" }
         if let value = tls.value(ofParameter: parameter.name) { return value }
         if parameter.isStored,
-            let value = cluster.directory.parameters[parameter.storedName]
+            let value = cluster.metadata.parameters[parameter.storedName]
         {
             if case .eventClasses = parameter.kind { return EventClasses.shown(value) }
             return value
@@ -45,7 +45,7 @@ struct EffectiveParameters {
         case "enable-debug-command": return settings.allowsDebug ? "yes" : "no"
         case "port":
             if let address = settings.proxyListener { return "\(address.port)" }
-            let node = cluster.directory.nodes[settings.nodeID]
+            let node = cluster.metadata.nodes[settings.nodeID]
             return node.map { "\($0.cluster.port)" } ?? parameter.standard
         default: return parameter.setting?((settings.limits, settings.growth)) ?? parameter.standard
         }
@@ -94,7 +94,7 @@ struct EffectiveParameters {
         replicas.snapshots.sender.moveByteCount = number("cluster-move-rate")
         replicas.splits.setLimits(
             byteCount: number("cluster-split-size"), requestRate: number("cluster-split-requests"))
-        replicas.adopt(EventClasses(cluster.directory.parameters["notify-keyspace-events"] ?? ""))
+        replicas.adopt(EventClasses(cluster.metadata.parameters["notify-keyspace-events"] ?? ""))
         let outputLimits = value(ofParameter: "client-output-buffer-limit")
         subscribers.limits = OutputLimits(outputLimits, class: "pubsub")
         // Small replies always pass, so that a mistaken limit can be undone.
@@ -120,7 +120,7 @@ struct EffectiveParameters {
     }
 
     private func number(_ name: String) -> Int {
-        cluster.directory.number(ofParameter: name) ?? Int(value(ofParameter: name)) ?? 0
+        cluster.metadata.number(ofParameter: name) ?? Int(value(ofParameter: name)) ?? 0
     }
 
     private var evictionRules: EvictionRules {

@@ -31,7 +31,7 @@ struct FsyncBarrier: Sendable {
             guard let term = replicas.shards[shard].raft.term(at: index) else { continue }
             written[sync.group] = (sync.replica, LogSync.Position(term: term, index: index))
         }
-        if replicas.journal.isOpen { advance(to: written, in: &replicas.journal) }
+        if replicas.wal.isOpen { advance(to: written, in: &replicas.wal) }
         for position in syncs.indices {
             if let known = synced[syncs[position].group], known.replica == syncs[position].replica {
                 syncs[position].synced = known.at
@@ -40,17 +40,17 @@ struct FsyncBarrier: Sendable {
         return syncs
     }
 
-    private mutating func advance(to written: Positions, in journal: inout Journal) {
+    private mutating func advance(to written: Positions, in wal: inout WriteAheadLog) {
         if let awaited {
-            guard awaited.batch <= journal.syncedBatch else { return }
+            guard awaited.batch <= wal.syncedBatch else { return }
             synced = awaited.written
         }
-        if journal.durableBatch <= journal.syncedBatch {
+        if wal.durableBatch <= wal.syncedBatch {
             synced = written
             awaited = nil
         } else {
-            awaited = (journal.durableBatch, written)
-            journal.syncAtNextTick()
+            awaited = (wal.durableBatch, written)
+            wal.syncAtNextTick()
         }
     }
 }

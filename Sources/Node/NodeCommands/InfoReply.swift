@@ -20,7 +20,7 @@ private struct InfoSection {
 /// `INFO` (redis.io/commands/info): those fields of Redis that Martlet can fill, and its own, which begin
 /// with `martlet_`. `docs/reference/info.md` lists them, and those of Redis that are left out.
 struct InfoReply {
-    let wish: InfoWish
+    let options: InfoOptions
     /// The sum over all event loops.
     let report: LoopReport
     let process: ProcessFigures
@@ -37,12 +37,12 @@ struct InfoReply {
             statsSection(), replicationSection(), processorSection(), moduleSection(),
             commandSection(), errorSection(), latencySection(), clusterSection(), keyspaceSection(),
         ]
-        return sections.filter { wish.takes($0.name) }.map(\.text).joined(separator: "\r\n")
+        return sections.filter { options.takes($0.name) }.map(\.text).joined(separator: "\r\n")
     }
 
     private func moduleSection() -> InfoSection {
         var section = InfoSection(name: "Modules")
-        guard cluster.directory.level >= ApplyLevel.json else { return section }
+        guard cluster.metadata.featureVersion >= FeatureVersion.json else { return section }
         for (name, version) in CommandCatalog.linked.modules {
             section.add(
                 "module",
@@ -52,11 +52,11 @@ struct InfoReply {
     }
 
     private func serverSection() -> InfoSection {
-        let now = wish.askedAt
+        let now = options.askedAt
         var section = InfoSection(name: "Server")
         let uptime = now.boot.milliseconds(since: process.startedAt) / 1000
         section.add("redis_version", parameters.redisVersion)
-        section.add("redis_mode", wish.isStandaloneClient ? "standalone" : "cluster")
+        section.add("redis_mode", options.isStandaloneClient ? "standalone" : "cluster")
         section.add("martlet_version", settings.serverVersion)
         section.add("martlet_commit", settings.serverCommit)
         if let host = settings.host {
@@ -67,11 +67,12 @@ struct InfoReply {
         section.add("arch_bits", Int.bitWidth)
         section.add("multiplexing_api", "libuv")
         section.add("run_id", settings.nodeID.clusterName)
-        if let node = cluster.directory.nodes[settings.nodeID] {
+        if let node = cluster.metadata.nodes[settings.nodeID] {
             section.add("martlet_node_name", node.addresses.name)
             section.add(
                 "tcp_port",
-                wish.isStandaloneClient ? wish.replicaPort ?? node.plain.port : node.cluster.port)
+                options.isStandaloneClient
+                    ? options.replicaPort ?? node.plain.port : node.cluster.port)
         }
         if let address = settings.proxyListener { section.add("tcp_port", address.port) }
         section.add("server_time_usec", now.wallMilliseconds * 1000)
@@ -107,11 +108,11 @@ struct InfoReply {
         host?.startupByteCount = report.startupByteCount
         report.peakByteCount = max(report.peakByteCount, report.memoryByteCount)
         // The node may not have applied this client's `CONFIG SET` yet.
-        if cluster.directory.number(ofParameter: "maxmemory") != nil {
+        if cluster.metadata.number(ofParameter: "maxmemory") != nil {
             report.memoryLimit = own.memoryLimit
         }
         var section = memorySection(report, on: host)
-        let name = cluster.directory.nodes[fullest.node]?.addresses.name ?? ""
+        let name = cluster.metadata.nodes[fullest.node]?.addresses.name ?? ""
         section.add("martlet_memory_node", name.isEmpty ? fullest.node.description : name)
         if let usage = own.usage { section.add("martlet_proxy_rss", usage.residentByteCount) }
         return section
@@ -144,7 +145,7 @@ struct InfoReply {
         section.add("maxmemory_policy", evictionRule.policy.rawValue)
         section.add("martlet_database_quota", evictionRule.quota)
         section.add(
-            "martlet_database_memory", report.databaseByteCounts[Int(wish.database.rawValue)])
+            "martlet_database_memory", report.databaseByteCounts[Int(options.database.rawValue)])
         // Nodes don't send these to proxies.
         if process.fullestNode == nil {
             section.add("martlet_memory_reserve", report.queueReserveByteCount)
@@ -179,9 +180,9 @@ struct InfoReply {
         section.add("martlet_rdb_last_losses", report.saves.lossCount)
         // The WAL can't be turned off.
         section.add("aof_enabled", 1)
-        section.add("aof_last_write_status", report.hindrance.diskState == "ok" ? "ok" : "err")
+        section.add("aof_last_write_status", report.impairment.diskState == "ok" ? "ok" : "err")
         section.add("martlet_durability", settings.durability == .sync ? "sync" : "periodic")
-        section.add("martlet_disk", report.hindrance.diskState)
+        section.add("martlet_disk", report.impairment.diskState)
         section.add("martlet_disk_full_count", report.statistics.fullDisks)
         section.add("martlet_disk_hung_count", report.statistics.hungDisks)
         section.add("martlet_disk_refusals", report.statistics.diskRefusals)
@@ -295,12 +296,12 @@ struct InfoReply {
 
     private func replicationSection() -> InfoSection {
         var section = InfoSection(name: "Replication")
-        section.fields = wish.role.infoFields
-        let isMaster = if case .master = wish.role { true } else { false }
+        section.fields = options.role.infoFields
+        let isMaster = if case .master = options.role { true } else { false }
         // No `slave0` lines follow: Lettuce would take those nodes for read-only replicas.
         section.add(
             "connected_slaves",
-            isMaster && wish.isStandaloneClient ? cluster.connectedFollowerCount : 0)
+            isMaster && options.isStandaloneClient ? cluster.connectedFollowerCount : 0)
         section.add("martlet_groups_led", report.ledGroupCount)
         section.add("martlet_groups_hosted", report.hostedGroupCount)
         section.add("martlet_groups_halted", report.haltedGroupCount)
@@ -321,19 +322,19 @@ struct InfoReply {
 
     private func clusterSection() -> InfoSection {
         var section = InfoSection(name: "Cluster")
-        section.add("cluster_enabled", wish.isStandaloneClient ? 0 : 1)
+        section.add("cluster_enabled", options.isStandaloneClient ? 0 : 1)
         return section
     }
 
     private func keyspaceSection() -> InfoSection {
         var section = InfoSection(name: "Keyspace")
         var databases = [report.sharded]
-        if wish.isStandaloneClient {
+        if options.isStandaloneClient {
             databases = (0..<DatabaseID.wholeCount).map { report.keyspace.total(of: .whole($0)) }
             databases[0] = report.keyspace.total(of: cluster.plainDatabaseZero)
         }
         for (number, counts) in databases.enumerated() where counts.keys > 0 {
-            let time = counts.meanMilliseconds(now: wish.askedAt.wallMilliseconds)
+            let time = counts.meanMilliseconds(now: options.askedAt.wallMilliseconds)
             section.add(
                 "db\(number)",
                 "keys=\(counts.keys),expires=\(counts.deadlines),avg_ttl=\(time),subexpiry=\(counts.timedHashes)"

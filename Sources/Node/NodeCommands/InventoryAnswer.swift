@@ -66,7 +66,7 @@ struct InventoryAnswer {
     }
 
     private mutating func addParts(_ replicas: borrowing Replicas) {
-        for (group, index) in replicas.shardIndexes where group != .directory {
+        for (group, index) in replicas.shardIndexes where group != .metadata {
             guard replicas.shards[index].isLeader, let machine = replicas.shards[index].machine
             else { continue }
             for database in DatabaseID.all {

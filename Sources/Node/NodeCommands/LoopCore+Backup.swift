@@ -11,12 +11,12 @@ import Topology
 extension LoopCore {
     /// Answers what holds for the whole cluster and is in no shard.
     mutating func describeForBackup() {
-        let directory = services.cluster.directory
+        let metadata = services.cluster.metadata
         services.connections.writer.array(4)
-        services.connections.writer.bulk(directory.name)
-        services.connections.writer.bulk("\(directory.clusterID)")
+        services.connections.writer.bulk(metadata.name)
+        services.connections.writer.bulk("\(metadata.clusterID)")
         services.connections.writer.integer(services.settings.limits.writeByteCount)
-        let texts = directory.backupParameters
+        let texts = metadata.backupParameters
         services.connections.writer.array(texts.count)
         for text in texts { services.connections.writer.bulk(text) }
     }
@@ -75,7 +75,7 @@ extension LoopCore {
         }
         if command == .backupWrite {
             var terms = WriteTerms()
-            let isGated = services.cluster.hasHadRules && replicas.shards[shard].loan == nil
+            let isGated = services.cluster.hasHadRules && replicas.shards[shard].offload == nil
             if isGated,
                 let disposition = enterGate(
                     request, row, at: location, on: shard, for: requester, terms: &terms, now: now)

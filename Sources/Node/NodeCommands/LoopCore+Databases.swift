@@ -24,11 +24,11 @@ extension LoopCore {
         do throws(CommandError) {
             switch command {
             case .wait:
-                return waitForReplicas(try replicaWish(request, of: index), for: index, now: now)
+                return waitForReplicas(try waitOptions(request, of: index), for: index, now: now)
             case .waitaof:
                 return waitForFsyncs(
-                    try FsyncWish(parsing: request, services),
-                    of: services.cluster.directory.shards.keys, for: index, now: now)
+                    try FsyncOptions(parsing: request, services),
+                    of: services.cluster.metadata.shards.keys, for: index, now: now)
             case .flushall, .flushdb:
                 try DatabaseCommands.checkFlushMode(request)
                 services.logFlush(command, by: index, now: now)
@@ -37,13 +37,13 @@ extension LoopCore {
                 return run(try saveQuery(command, request, index, now: now), for: index, now: now)
             case .lastsave: return run(.lastSave, for: index, now: now)
             case .info:
-                var wish = InfoWish(
+                var options = InfoOptions(
                     request,
                     isStandaloneClient: services.connections[index].isStandaloneClient,
                     database: services.connections[index].database, now: now)
-                if wish.takes("replication") { wish.role = .report(to: index, &services) }
-                wish.replicaPort = ReplicaPort.port(of: index, services)
-                return run(.report(wish), for: index, now: now)
+                if options.takes("replication") { options.role = .report(to: index, &services) }
+                options.replicaPort = ReplicaPort.port(of: index, services)
+                return run(.report(options), for: index, now: now)
             case .scan:
                 let scan = try ScanRequest(parsing: request)
                 return walk(
@@ -65,13 +65,15 @@ extension LoopCore {
     }
 
     /// Runs `WAIT`. A leader knows its followers' progress; any other loop has to poll the replicas.
-    private mutating func waitForReplicas(_ wish: ReplicaWish, for index: SessionIndex, now: Moment)
+    private mutating func waitForReplicas(
+        _ options: WaitOptions, for index: SessionIndex, now: Moment
+    )
         -> Disposition
     {
         guard services.connections[index].isStandaloneClient,
-            services.cluster.directory.level >= ApplyLevel.peerQueries
-        else { return run(.replicas(wish), for: index, now: now) }
-        let shards = services.cluster.directory.shards
+            services.cluster.metadata.featureVersion >= FeatureVersion.peerQueries
+        else { return run(.replicas(options), for: index, now: now) }
+        let shards = services.cluster.metadata.shards
         let local = replicas.shards.indices.filter {
             services.connections[index].lastWrite(to: $0) > 0
         }
@@ -80,16 +82,17 @@ extension LoopCore {
             services.cluster.plainDatabaseZero.isSharded || services.cluster.hasSpreadKeys
             ? shards.keys : forwarding.groupsWrittenElsewhere(by: index)
         if remote.isEmpty, !local.isEmpty, local.allSatisfy({ replicas.shards[$0].isLeader }) {
-            return run(.replicas(wish), for: index, now: now)
+            return run(.replicas(options), for: index, now: now)
         }
         let written = remote + local.map { replicas.shards[$0].group }
         let groups = written.isEmpty ? shards.keys : written
         var certainCount = groups.map { (shards[$0]?.replicas.count ?? 1) / 2 }.min() ?? 0
-        if written.isEmpty, wish.count <= certainCount {
+        if written.isEmpty, options.count <= certainCount {
             certainCount = services.cluster.connectedFollowerCount
         }
         return waitForFsyncs(
-            FsyncWish(wish, certainFollowerCount: certainCount), of: groups, for: index, now: now)
+            FsyncOptions(options, certainFollowerCount: certainCount), of: groups, for: index,
+            now: now)
     }
 
     private mutating func saveQuery(
@@ -123,12 +126,12 @@ extension LoopCore {
             second: max(second, status.lastSecond + 1), isQueued: status.isRunning)
     }
 
-    private func replicaWish(
+    private func waitOptions(
         _ request: borrowing Request, of index: SessionIndex
-    ) throws(CommandError) -> ReplicaWish {
+    ) throws(CommandError) -> WaitOptions {
         guard let count = request.integer(1) else { throw .notInteger }
         let milliseconds = try request.timeout(2)
-        return ReplicaWish(
+        return WaitOptions(
             connection: services.key(of: index),
             groups: groupsWrittenOnOtherLoops(by: index),
             count: count, milliseconds: milliseconds, limit: followerLimit(of: index))
@@ -139,8 +142,8 @@ extension LoopCore {
     mutating func answerWait(
         _ request: borrowing Request, _ index: SessionIndex
     ) throws(CommandError) {
-        _ = try replicaWish(request, of: index)
-        let least = services.cluster.directory.shards.values.map { $0.replicas.count / 2 }.min()
+        _ = try waitOptions(request, of: index)
+        let least = services.cluster.metadata.shards.values.map { $0.replicas.count / 2 }.min()
         services.connections.writer.integer(
             services.connections[index].hasNoPendingReplies ? least ?? 0 : 0)
     }
@@ -158,7 +161,7 @@ extension LoopCore {
     private func followerLimit(of index: SessionIndex) -> Int64 {
         guard services.connections[index].isStandaloneClient else { return .max }
         return forwarding.groupsWrittenElsewhere(by: index).reduce(.max) { limit, group in
-            let voterCount = services.cluster.directory.shards[group]?.replicas.count ?? 1
+            let voterCount = services.cluster.metadata.shards[group]?.replicas.count ?? 1
             return min(limit, Int64(voterCount / 2))
         }
     }
@@ -286,7 +289,7 @@ extension LoopCore {
             let plan = try ScatterPlan(command, request, in: database, using: &services)
             // Until the shards are known there is none to ask.
             guard !plan.locations.isEmpty else {
-                return waitForLeader(.directory, for: Requester(index), now: now)
+                return waitForLeader(.metadata, for: Requester(index), now: now)
             }
             let isSharded = plan.locations.contains(where: \.database.isSharded)
             let retry = isSharded ? retryAfterShardSplit(request, in: database) : nil
@@ -342,7 +345,7 @@ extension LoopCore {
         return disposition
     }
 
-    /// Standalone clients that came before the directory was known may be in another database 0 than the cluster has.
+    /// Standalone clients that came before the metadata was known may be in another database 0 than the cluster has.
     /// Until then nothing was done for them.
     mutating func moveClients(from former: DatabaseID, to present: DatabaseID) {
         guard former != present else { return }

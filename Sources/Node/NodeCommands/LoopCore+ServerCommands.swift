@@ -110,9 +110,9 @@ extension LoopCore {
                 ? .close : disposition
         case .pauseCluster(let kind, let milliseconds):
             return pauseCluster(kind, milliseconds: milliseconds, for: index, now: now)
-        case .changeMetadata(let wish):
+        case .changeMetadata(let change):
             let ticket = changes.begin(for: index, &services)
-            services.outbox.post(.changeDirectory(ticket: ticket, wish), to: .home)
+            services.outbox.post(.changeMetadata(ticket: ticket, change), to: .controlPlane)
         case .changeTLS(let values):
             let policy = isStandalone ? TLSPolicy(values) : nil
             let ticket = changes.begin(for: index, policy: policy, &services)
@@ -140,7 +140,7 @@ extension LoopCore {
         case .time: time(now)
         case .backupCluster:
             // The backup would lack the users and parameters.
-            guard services.cluster.directory.isFormed else { throw .loading }
+            guard services.cluster.metadata.isFormed else { throw .loading }
             describeForBackup()
         case .cluster, .readonly, .readwrite, .asking:
             guard !services.connections[index].isStandaloneClient else {
@@ -165,9 +165,9 @@ extension LoopCore {
         case .wait: try answerWait(request, index)
         case .waitaof:
             // In a transaction it doesn't wait.
-            let wish = try FsyncWish(parsing: request, services)
-            let count = services.connections[index].hasNoPendingReplies ? wish.certainCount : 0
-            wish.answer(syncedCount: count, into: &services.connections.writer)
+            let options = try FsyncOptions(parsing: request, services)
+            let count = services.connections[index].hasNoPendingReplies ? options.certainCount : 0
+            options.answer(syncedCount: count, into: &services.connections.writer)
         case .module: ConnectionCommands.listModules(&services)
         case .config, .latency, .slowlog, .dbsize, .debug, .flushall, .flushdb, .info, .keys,
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,

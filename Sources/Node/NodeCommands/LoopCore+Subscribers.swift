@@ -88,7 +88,7 @@ extension LoopCore {
 
     // MARK: Publishing
 
-    /// Has the home of a channel do `PUBLISH` or `SPUBLISH`.
+    /// Has the owner of a channel do `PUBLISH` or `SPUBLISH`.
     @inline(never)
     mutating func publish(
         _ request: borrowing Request, _ row: Int, _ command: MessageCommand,
@@ -106,7 +106,7 @@ extension LoopCore {
         if isOwn, location.slot == ChannelOwners.hubSlot,
             services.channelOwners.isHubPaused(now: now.boot)
         {
-            return .wait(.leader(.directory))
+            return .wait(.leader(.metadata))
         }
         // Who gets the message must find what the client has written before.
         guard
@@ -194,8 +194,8 @@ extension LoopCore {
         guard services.connections[index].pendingReplyCount == changeCount,
             changeCount < SubscriptionChanges.limitPerClient
         else { return .wait(.replies) }
-        guard services.cluster.directory.isFormed else {
-            return waitForLeader(.directory, for: requester, now: now)
+        guard services.cluster.metadata.isFormed else {
+            return waitForLeader(.metadata, for: requester, now: now)
         }
         let names = (1..<request.count).map { request.copy($0) }
         if subscription.kind == .pattern, subscription.isAdding {
@@ -268,10 +268,10 @@ extension LoopCore {
             subscribers.stopTracking(index, using: &services)
             return services.acknowledge(requester)
         }
-        guard services.cluster.directory.level >= ApplyLevel.messages,
-            services.cluster.directory.isFormed
+        guard services.cluster.metadata.featureVersion >= FeatureVersion.messages,
+            services.cluster.metadata.isFormed
         else {
-            return waitForLevel(ApplyLevel.messages, of: row, for: requester, now: now)
+            return waitForFeatureVersion(FeatureVersion.messages, of: row, for: requester, now: now)
         }
         guard hasRoom(for: .prefix, options.prefixes, of: index) else {
             return services.refuse(requester, TopicBudget.exceeded)
@@ -370,7 +370,7 @@ extension LoopCore {
         // An owner could hear of the reader too late. The home shard hands it over when the loan closes.
         let isAtHome = isSpread && !keys.isEmpty && runsAtHome(request, row, kind, of: index)
         if isSpread, !keys.isEmpty,
-            let home = services.cluster.directory.shard(of: SpreadRules.homeSlot)
+            let home = services.cluster.metadata.shard(of: SpreadRules.homeSlot)
         {
             subscribers.feeds.need(home, now: now.boot)
             subscribers.aim(home, at: target(of: home, now: now), now: now.boot, using: &services)
@@ -380,7 +380,7 @@ extension LoopCore {
             if isAtHome { openFeed(toOwnerOf: key, now: now) }
             let slot =
                 isAtHome ? SpreadRules.homeSlot : services.cluster.slot(of: key.span, in: database)
-            guard let group = services.cluster.directory.shard(of: slot) else { continue }
+            guard let group = services.cluster.metadata.shard(of: slot) else { continue }
             guard let target = target(of: group, now: now) else {
                 return waitForLeader(group, for: requester, now: now)
             }
@@ -395,14 +395,14 @@ extension LoopCore {
                 key, of: group, rulesVersion: version,
                 for: services.connections.reference(to: index))
         }
-        if subscribers.feeds.hasUnsent { sendWishes(now: now) }
+        if subscribers.feeds.hasUnsent { sendInterests(now: now) }
         return nil
     }
 
     /// Prepares the handover of a borrowed key's readers. Without the feed, the key is invalidated instead.
     private mutating func openFeed(toOwnerOf key: [UInt8], now: Moment) {
         let slot = services.cluster.spreadRules.slot(of: key.span)
-        guard slot != SpreadRules.homeSlot, let group = services.cluster.directory.shard(of: slot)
+        guard slot != SpreadRules.homeSlot, let group = services.cluster.metadata.shard(of: slot)
         else { return }
         subscribers.feeds.need(group, now: now.boot)
         subscribers.aim(group, at: target(of: group, now: now), now: now.boot, using: &services)
@@ -477,7 +477,7 @@ extension LoopCore {
             subscribers.switchMirror(now: now.boot, using: &services)
             aimFeeds(onlyClosed: true, now: now)
         }
-        if subscribers.feeds.hasUnsent { sendWishes(now: now) }
+        if subscribers.feeds.hasUnsent { sendInterests(now: now) }
         let news = replicas.hasAudience ? replicas.takeNews(now: now, using: &services) : []
         for (address, chunk) in news { send(chunk, to: address, now: now) }
         subscribers.sendInvalidations(using: &services)
@@ -491,12 +491,12 @@ extension LoopCore {
         return !requests.isEmpty || !news.isEmpty
     }
 
-    private mutating func sendWishes(now: Moment) {
+    private mutating func sendInterests(now: Moment) {
         for (target, chunk) in subscribers.feeds.takeChunks() {
             if case .here = target {
                 receive(chunk, from: services.outbox.ownAddress, now: now)
             } else {
-                services.outbox.send(wishes: chunk, to: target)
+                services.outbox.send(interests: chunk, to: target)
             }
         }
     }

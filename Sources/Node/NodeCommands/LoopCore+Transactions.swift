@@ -447,9 +447,9 @@ extension LoopCore {
                 case .session(let command) = services.executor.table.rows[row].kind
             else { preconditionFailure("a command that was queued can't be read") }
             let request = Request(bytes: bytes.span, frame: frame)
-            if let rights = services.connections[index].rights,
+            if let permissions = services.connections[index].permissions,
                 let denial = Permissions.deny(
-                    request, row: row, by: rights, index, now: now, subscribers, &services)
+                    request, row: row, by: permissions, index, now: now, subscribers, &services)
             {
                 return services.refuse(requester, denial.lateError(for: request))
             }
@@ -477,7 +477,7 @@ extension LoopCore {
     private mutating func joinSlices(of index: SessionIndex, now: Moment) throws(CommandError) {
         while let slice = services.connections[index].transaction.nextSlice() {
             var words = slice.words(replies: answer(slice.nodeCommands, of: index, now: now))
-            if let rights = services.connections[index].rights {
+            if let permissions = services.connections[index].permissions {
                 var head: [UInt8] = []
                 var frame = RequestFrame()
                 head.append(
@@ -485,7 +485,7 @@ extension LoopCore {
                 let part = head + words
                 _ = services.executor.parseKept(part.span, into: &frame)
                 words = try Permissions.reviewed(
-                    Request(bytes: part.span, frame: frame), by: rights, index, now: now,
+                    Request(bytes: part.span, frame: frame), by: permissions, index, now: now,
                     subscribers, &services)
                 words.removeFirst(head.count)
             }
@@ -498,11 +498,11 @@ extension LoopCore {
         }
     }
 
-    /// Has the request that was made go by the client's rights.
+    /// Has the request that was made go by the client's permissions.
     ///
     /// - Returns: Why nothing of it may be done.
     private mutating func review(transactionOf index: SessionIndex, now: Moment) -> CommandError? {
-        guard let rights = services.connections[index].rights else { return nil }
+        guard let permissions = services.connections[index].permissions else { return nil }
         let made = services.connections[index].transaction.takeRequest()
         var frame = RequestFrame()
         guard services.executor.parseKept(made.span, into: &frame) != nil else {
@@ -510,7 +510,8 @@ extension LoopCore {
         }
         do throws(CommandError) {
             let request = try Permissions.reviewed(
-                Request(bytes: made.span, frame: frame), by: rights, index, now: now, subscribers,
+                Request(bytes: made.span, frame: frame), by: permissions, index, now: now,
+                subscribers,
                 &services)
             services.connections[index].transaction.putBack(request)
             return nil
@@ -531,9 +532,9 @@ extension LoopCore {
             services.connections.writer.begin(version: services.connections[index].version)
             do throws(CommandError) {
                 let request = Request(bytes: bytes.span, frame: frame)
-                if let rights = services.connections[index].rights,
+                if let permissions = services.connections[index].permissions,
                     let denial = Permissions.deny(
-                        request, row: row, by: rights, index, now: now, subscribers, &services)
+                        request, row: row, by: permissions, index, now: now, subscribers, &services)
                 {
                     throw denial.lateError(for: request)
                 }

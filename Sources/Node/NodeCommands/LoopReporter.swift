@@ -97,7 +97,7 @@ struct LoopReporter {
         }
         replicas.add(to: &report)
         report.listeners = ListenerCounts(subscribers)
-        if !services.cluster.directory.isFormed { report.isLoading = true }
+        if !services.cluster.metadata.isFormed { report.isLoading = true }
         return report
     }
 
@@ -143,7 +143,7 @@ struct LoopReporter {
             }
             activity.proxy = ProxyActivity(services.counters, rates, clientCount: clientCount)
         }
-        services.outbox.post(.activity(activity), to: .home)
+        services.outbox.post(.activity(activity), to: .controlPlane)
     }
 
     private func addClient(

@@ -26,7 +26,7 @@ extension LoopServices {
     }
 
     /// Redis's client id, which no client of another node has: from bit 36 on it holds the node's number,
-    /// which is that of its replica of group 0 when this process learnt it. It is 0 until the directory has
+    /// which is that of its replica of group 0 when this process learnt it. It is 0 until the metadata has
     /// the node.
     func clientID(of index: SessionIndex) -> UInt64 {
         firstClientID + connections[index].clientID
@@ -71,7 +71,7 @@ extension LoopServices {
         switch connections[index].origin {
         case .client:
             NodeConnection(loop: settings.loopIndex, connection: connections.id(of: index))
-        case .channel, .split:
+        case .flow, .split:
             preconditionFailure("a connection without a socket asks for what concerns it")
         }
     }
@@ -94,7 +94,7 @@ extension LoopServices {
     var redisVersion: String { configuredRedisVersion ?? ParameterTable.redisVersion.standard }
 
     var configuredRedisVersion: String? {
-        cluster.directory.parameters[ParameterTable.redisVersion.name]
+        cluster.metadata.parameters[ParameterTable.redisVersion.name]
     }
 
     var counters: LoopStatistics {
@@ -108,12 +108,12 @@ extension LoopServices {
     var descriptorPlan: DescriptorPlan {
         DescriptorPlan(
             count: settings.descriptorCount, loopCount: settings.loopCount,
-            nodeCount: max(1, settings.founderCount, cluster.directory.nodes.count))
+            nodeCount: max(1, settings.initialMemberCount, cluster.metadata.nodes.count))
     }
 
     /// What the operator has set (Redis: `maxclients`).
     var wantedClientCount: Int {
-        cluster.directory.number(ofParameter: "maxclients") ?? settings.limits.clientCount
+        cluster.metadata.number(ofParameter: "maxclients") ?? settings.limits.clientCount
     }
 
     /// How many clients the node may have at a time.

@@ -10,7 +10,7 @@ struct PendingChanges {
     /// A client that waits for its change.
     private struct Change {
         var ticket: ReplyTicket
-        /// The directory's epoch from which on it has the change; `nil` until the home core has answered.
+        /// The metadata's epoch from which on it has the change; `nil` until the control plane has answered.
         var epoch: UInt64?
         /// The reply; `nil`: `OK`.
         var count: Int?
@@ -86,7 +86,7 @@ struct PendingChanges {
     /// Answers the clients whose changes have reached this loop.
     mutating func answerApplied(_ services: inout LoopServices) {
         for (ticket, change) in changes {
-            guard let epoch = change.epoch, services.cluster.directory.epoch >= epoch else {
+            guard let epoch = change.epoch, services.cluster.metadata.epoch >= epoch else {
                 continue
             }
             changes[ticket] = nil

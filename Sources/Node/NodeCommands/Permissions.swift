@@ -10,12 +10,13 @@ import Telemetry
 enum Permissions {
     /// Why a client may not send a request; the denial is logged.
     static func refusal(
-        of request: borrowing Request, row: Int, by rights: Rights, _ index: SessionIndex,
+        of request: borrowing Request, row: Int, by permissions: UserPermissions,
+        _ index: SessionIndex,
         now: Moment, _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) -> CommandError? {
         guard
             let denial = deny(
-                request, row: row, by: rights, index, now: now, subscribers, &services)
+                request, row: row, by: permissions, index, now: now, subscribers, &services)
         else { return nil }
         let error = denial.error(for: request, row: row)
         guard case .session(.exec) = services.executor.table.rows[row].kind else { return error }
@@ -24,7 +25,7 @@ enum Permissions {
 
     /// Why a request that is still in progress is no longer allowed.
     static func refusal(
-        ofKept bytes: [UInt8], by rights: Rights, _ index: SessionIndex, now: Moment,
+        ofKept bytes: [UInt8], by permissions: UserPermissions, _ index: SessionIndex, now: Moment,
         _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) -> CommandError? {
         var frame = RequestFrame()
@@ -32,22 +33,26 @@ enum Permissions {
             preconditionFailure("a request that was kept can't be read")
         }
         return refusal(
-            of: Request(bytes: bytes.span, frame: frame), row: row, by: rights, index, now: now,
+            of: Request(bytes: bytes.span, frame: frame), row: row, by: permissions, index,
+            now: now,
             subscribers, &services)
     }
 
     static func deny(
-        _ request: borrowing Request, row: Int, by rights: Rights, _ index: SessionIndex,
+        _ request: borrowing Request, row: Int, by permissions: UserPermissions,
+        _ index: SessionIndex,
         now: Moment, _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) -> Denial? {
-        guard let denial = rights.denial(of: request, row: row, work: &services.executor.workInTurn)
+        guard
+            let denial = permissions.denial(
+                of: request, row: row, work: &services.executor.workInTurn)
         else { return nil }
         if services.connections[index].client?.isExporting == true { return nil }
         noteDenial(
             AccessLog.Event(
                 reason: AccessLog.Reason(denial),
                 context: services.connections[index].transaction.isOpen ? .multi : .toplevel,
-                object: denial.object(in: request, row: row), user: rights.user), of: index,
+                object: denial.object(in: request, row: row), user: permissions.user), of: index,
             now: now, subscribers, &services)
         return denial
     }
@@ -62,12 +67,13 @@ enum Permissions {
         services.executor.workInTurn += workOfDenial
     }
 
-    /// The request of an `EXEC` by the rights of this moment: an error takes the place of a command that they don't allow any
+    /// The request of an `EXEC` by the permissions of this moment: an error takes the place of a command that they don't allow any
     /// more, and scripts have them.
     ///
     /// - Throws: Why nothing of it may be done.
     static func reviewed(
-        _ transaction: borrowing Request, by rights: Rights, _ index: SessionIndex, now: Moment,
+        _ transaction: borrowing Request, by permissions: UserPermissions, _ index: SessionIndex,
+        now: Moment,
         _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) throws(CommandError) -> [UInt8] {
         let queued = TransactionRequest.queued(in: transaction) ?? 0..<0
@@ -86,7 +92,8 @@ enum Permissions {
             }
             let request = Request(bytes: word.extracting(1...), frame: frame)
             if let error = deny(
-                request, row: row, by: rights, index, now: now, subscribers, &services)?.lateError(
+                request, row: row, by: permissions, index, now: now, subscribers, &services)?
+                .lateError(
                     for: request)
             {
                 // The others must not run without their guard.
@@ -94,15 +101,16 @@ enum Permissions {
                     throw CommandError("EXECABORT Transaction discarded because of: \(error.text)")
                 }
                 let reply = Array("-\(error.text)\r\n".utf8)
-                if services.cluster.directory.level < ApplyLevel.onceWithoutRights {
+                if services.cluster.metadata.featureVersion < FeatureVersion.onceWithoutPermissions
+                {
                     made.append(.reply, reply.span)
                 } else {
                     made.append(denied: word, reply: reply)
                 }
-            } else if services.executor.table.rows[row].needsRights(
-                request, at: services.cluster.directory.level)
+            } else if services.executor.table.rows[row].needsPermissions(
+                request, at: services.cluster.metadata.featureVersion)
             {
-                made.append(.command, ScriptRights.adding(rights, to: request).span)
+                made.append(.command, ScriptPermissions.adding(permissions, to: request).span)
             } else {
                 made.append(bulk: word)
             }

@@ -29,8 +29,8 @@ enum QueryReplies {
             services.connections.writer.simple("Background saving started")
         case (.backgroundSave, _), (.saveRDB, .count):
             services.connections.writer.simple("Background saving scheduled")
-        case (.fsyncs(let wish), .count(let count)):
-            wish.answer(syncedCount: count, into: &services.connections.writer)
+        case (.fsyncs(let options), .count(let count)):
+            options.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):
             let memory = MemoryReport(report, host: services.settings.host)
             memory.writeStatistics(into: &services.connections.writer)

@@ -6,7 +6,7 @@ import Topology
 enum ServerAction {
     case done(Disposition)
     case query(NodeQuery)
-    case changeMetadata(DirectoryWish)
+    case changeMetadata(MetadataRequest)
     case changeTLS([ParameterValue])
     case pauseCluster(PauseKind, milliseconds: Int)
 }

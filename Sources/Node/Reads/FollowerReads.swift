@@ -64,7 +64,7 @@ struct FollowerReads: ~Copyable {
     func follower(of slot: SlotID, _ replicas: borrowing Replicas) -> ShardIndex? {
         guard let shard = replicas.shard(of: slot),
             !replicas.shards[shard].isLeader, grant == nil,
-            replicas.shards[shard].level >= ApplyLevel.followerReads
+            replicas.shards[shard].featureVersion >= FeatureVersion.followerReads
         else { return nil }
         return shard
     }
@@ -159,7 +159,7 @@ struct FollowerReads: ~Copyable {
 
     /// Ends the wait of the next session. The caller executes `byteCount` bytes of its input, and then calls ``finish(_:)``.
     mutating func resumeNext(
-        now: Moment, _ incoming: borrowing IncomingChannels, _ replicas: inout Replicas,
+        now: Moment, _ incoming: borrowing IncomingFlows, _ replicas: inout Replicas,
         _ services: inout LoopServices
     ) -> (session: SessionIndex, byteCount: Int)? {
         for shard in active {
@@ -203,7 +203,7 @@ struct FollowerReads: ~Copyable {
 
     /// `nil` if its sender has restarted meanwhile.
     @inline(never)
-    private mutating func takeBatch(of shard: ShardIndex, _ incoming: borrowing IncomingChannels)
+    private mutating func takeBatch(of shard: ShardIndex, _ incoming: borrowing IncomingFlows)
         -> IncomingBatch?
     {
         let batch = followers[shard].batches.removeFirst()

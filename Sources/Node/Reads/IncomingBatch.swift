@@ -14,7 +14,7 @@ struct IncomingBatch {
     typealias Follower = (shard: ShardIndex, clock: Int64)
 
     let batch: ReadBatch
-    let sender: ChannelAddress
+    let sender: FlowAddress
     /// Stands for the client in the slow log, if the batch has only one.
     let session: SessionReference?
 

@@ -23,7 +23,7 @@ struct ReadBatcher: ~Copyable {
     struct Batch {
         let destination: Destination
         /// Names one of its shards, by which the node finds the event loop.
-        let key: ChannelKey
+        let key: FlowKey
         let follower: RemoteFollowers.Follower?
         var bytes: [UInt8]
         /// 0 for a probe.
@@ -100,8 +100,8 @@ struct ReadBatcher: ~Copyable {
             let isBusy = load.isHigh(with: index, now: now, services)
             return isBusy && (isPipelined || !isHosted) ? .batchToLeaders : .leaders
         }
-        guard !isHosted, services.cluster.directory.level >= ApplyLevel.followerBatches,
-            let group = services.cluster.directory.shard(of: first.slot)
+        guard !isHosted, services.cluster.metadata.featureVersion >= FeatureVersion.followerBatches,
+            let group = services.cluster.metadata.shard(of: first.slot)
         else { return .leaders }
         if let staleness, let follower = followers.nearby(of: group, now: now, services) {
             return .batchToFollower(follower, staleness)
@@ -143,7 +143,7 @@ struct ReadBatcher: ~Copyable {
         if let follower, !followers.opens(follower, now: now.boot) {
             begin(
                 to: Destination(node: follower.node, loop: 0, options: options),
-                ChannelKey(connection: connection, group: follower.group), follower)
+                FlowKey(connection: connection, group: follower.group), follower)
             return false
         }
         let (pipeline, firstRead) = (open.pipelines.count, open.reads.count)
@@ -154,7 +154,7 @@ struct ReadBatcher: ~Copyable {
                 ? services.settings.loopCount : loopCounts[node] ?? 1
             let batch = batch(
                 to: Destination(node: node, loop: group.loop(of: loopCount), options: options),
-                ChannelKey(connection: connection, group: group), follower)
+                FlowKey(connection: connection, group: group), follower)
             open.reads.append((batch, open.batches[batch].count, byteCount))
             open.batches[batch].bytes.append(copying: input.extracting(used..<used + byteCount))
             open.batches[batch].count += 1
@@ -180,8 +180,8 @@ struct ReadBatcher: ~Copyable {
     ) -> (lastRow: Int, areBrief: Bool)? {
         let bytes = input.extracting(
             first: min(Self.inputByteLimit, services.settings.limits.writeByteCount))
-        let (database, rights) = (
-            services.connections[index].database, services.connections[index].rights
+        let (database, permissions) = (
+            services.connections[index].database, services.connections[index].permissions
         )
         let hasRules = services.cluster.routesByRules(database)
         var ahead = RequestsAhead(blank: RequestHints())
@@ -205,8 +205,10 @@ struct ReadBatcher: ~Copyable {
             let request = ahead.request(parsed, in: rest)
             (used, row) = (used + request.bytes.count, Int(hints.row))
             guard PlainReader.accepts(request, hints, services),
-                services.executor.table.rows[row].level <= services.cluster.directory.level,
-                rights?.denial(of: request, row: row, work: &services.executor.workInTurn) == nil
+                services.executor.table.rows[row].featureVersion
+                    <= services.cluster.metadata.featureVersion,
+                permissions?.denial(of: request, row: row, work: &services.executor.workInTurn)
+                    == nil
             else { return nil }
             areBrief =
                 areBrief && hints.path == .read && request.bytes.count <= arrivalByteLimit
@@ -220,7 +222,7 @@ struct ReadBatcher: ~Copyable {
                 continue
             }
             guard areBrief, slot != SpreadRules.homeSlot,
-                let group = services.cluster.directory.shard(of: slot),
+                let group = services.cluster.metadata.shard(of: slot),
                 let target = replicas.target(
                     of: group, hostedAs: replicas.shard(of: slot), now: now, services)
             else { return nil }
@@ -237,7 +239,7 @@ struct ReadBatcher: ~Copyable {
 
     /// The batch for the next read. One client's own batch is the last in ``filling``.
     private mutating func batch(
-        to destination: Destination, _ key: ChannelKey, _ follower: RemoteFollowers.Follower?
+        to destination: Destination, _ key: FlowKey, _ follower: RemoteFollowers.Follower?
     ) -> Int {
         if let place = filling.lastIndex(where: { open.batches[$0].destination == destination }) {
             if open.batches[filling[place]].count < ReadBatch.countLimit { return filling[place] }
@@ -249,7 +251,7 @@ struct ReadBatcher: ~Copyable {
     }
 
     private mutating func begin(
-        to destination: Destination, _ key: ChannelKey, _ follower: RemoteFollowers.Follower?
+        to destination: Destination, _ key: FlowKey, _ follower: RemoteFollowers.Follower?
     ) {
         let round = firstRound + UInt64(sent.count)
         let header = destination.options.header(

@@ -31,7 +31,7 @@ struct RemoteFollowers {
     mutating func next(
         of group: GroupID, turn: UInt64, now: Instant, _ services: borrowing LoopServices
     ) -> Follower? {
-        guard var members = services.cluster.directory.shards[group]?.replicas, !members.isEmpty,
+        guard var members = services.cluster.metadata.shards[group]?.replicas, !members.isEmpty,
             !members.contains(where: { [own = services.settings.nodeID] in $0.node == own }),
             let leader = services.cluster.leaders[group]?.leader
         else { return nil }
@@ -108,8 +108,8 @@ struct RemoteFollowers {
     private static func replicasInOwnZone(of group: GroupID, _ services: borrowing LoopServices)
         -> [NodeID]
     {
-        let (zone, nodes) = (services.settings.zone, services.cluster.directory.nodes)
-        guard !zone.isEmpty, let members = services.cluster.directory.shards[group]?.replicas else {
+        let (zone, nodes) = (services.settings.zone, services.cluster.metadata.nodes)
+        guard !zone.isEmpty, let members = services.cluster.metadata.shards[group]?.replicas else {
             return []
         }
         return members.map(\.node).filter { nodes[$0]?.labels.zone == zone }

@@ -28,7 +28,7 @@ enum ReplicaReads {
         _ services: borrowing LoopServices
     ) -> Bool {
         guard ReplicaListing(for: index, subscribers, services) == .perNode,
-            let group = services.cluster.directory.shards.keys.first
+            let group = services.cluster.metadata.shards.keys.first
         else { return false }
         return services.cluster.isReplicatedHere(group)
             && services.cluster.leaders[group]?.leader != services.settings.nodeID

@@ -96,7 +96,7 @@ struct KeyBorrower {
 
     init(term: Term, _ home: Home) { (self.term, self.home) = (term, home) }
 
-    /// Whether the epoch has no ID left. A new borrower then begins the next one.
+    /// Whether the generation has no ID left. A new borrower then begins the next one.
     var isExhausted: Bool {
         lastID.map { ($0 + 1).trailingZeroBitCount >= KeyLedger.numberBitCount } ?? false
     }
@@ -159,7 +159,7 @@ struct KeyBorrower {
             start(lastID + 1, cluster, now: now, isReachable: isReachable)
         }
         guard !home.isPaused, now >= rulesHeldUntil else { return }
-        switch mover.nextStep(level: cluster.directory.level, now: now) {
+        switch mover.nextStep(featureVersion: cluster.metadata.featureVersion, now: now) {
         case .handover(let request, let slot):
             send([request], to: slot, .handover(round: mover.round))
         case .scan(let slot, let cursor):
@@ -209,7 +209,7 @@ struct KeyBorrower {
         }
         lateOwners = []
         for key in late {
-            guard let owner = cluster.directory.shard(of: Self.slot(of: key)),
+            guard let owner = cluster.metadata.shard(of: Self.slot(of: key)),
                 !lateOwners.contains(owner)
             else { continue }
             lateOwners.append(owner)
@@ -221,11 +221,11 @@ struct KeyBorrower {
     ) {
         var keys = NameTable<Void>()
         let busy = loans.values.filter { $0.phase != .forgetting }.map(\.keys)
-        let (lateOwners, table) = (lateOwners, cluster.directory.slotTable)
+        let (lateOwners, table) = (lateOwners, cluster.metadata.slotTable)
         func isAvailable(_ key: [UInt8]) -> Bool {
             let slot = Self.slot(of: key)
             return busy.allSatisfy { $0.index(of: key.span) == nil } && isReachable(slot)
-                && !lateOwners.contains(table.range(of: slot)?.shard ?? .directory)
+                && !lateOwners.contains(table.range(of: slot)?.shard ?? .metadata)
         }
         let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
         if !keys.isEmpty { mover.noteLoanForClient(now: now) }
@@ -246,7 +246,7 @@ struct KeyBorrower {
                 ? (owner, SpreadRules.homeSlot) : (SpreadRules.homeSlot, owner)
             send(
                 [KeyLoanRequest(.room, number: UInt64(source.rawValue) + 1)], to: target,
-                .roomForMove(id, in: cluster.directory.shard(of: target)))
+                .roomForMove(id, in: cluster.metadata.shard(of: target)))
             loan.callCount += 1
         }
         for part in Self.parts(of: keys.items.map(\.name), cluster) {
@@ -333,8 +333,8 @@ struct KeyBorrower {
         through id: UInt64, _ cluster: borrowing ClusterView, now: Instant
     ) {
         let spared = home.fault == .voidReleasesLiveLoan ? [] : loans.keys
-        for group in cluster.directory.shards.keys where now >= voidAt[group] ?? .zero {
-            guard let last = cluster.directory.slots(of: group).last?.upperBound,
+        for group in cluster.metadata.shards.keys where now >= voidAt[group] ?? .zero {
+            guard let last = cluster.metadata.slots(of: group).last?.upperBound,
                 !home.slots.serves(SlotID(last))
             else { continue }
             voidAt[group] = Instant(nanoseconds: .max)
@@ -364,7 +364,7 @@ struct KeyBorrower {
             loans[id]?.callCount -= 1
             if let error = Self.memoryError(in: answers) {
                 beginReturn(
-                    of: id, obstacle: "\(error) Shard \(group ?? .directory) has no room", now: now)
+                    of: id, obstacle: "\(error) Shard \(group ?? .metadata) has no room", now: now)
             }
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
@@ -524,7 +524,7 @@ struct KeyBorrower {
     private static func parts(of keys: [[UInt8]], _ cluster: borrowing ClusterView) -> [[[UInt8]]] {
         var parts = SortedMap<GroupID, [[UInt8]]>()
         for key in keys {
-            parts[cluster.directory.shard(of: SlotID(key: key.span)) ?? .directory, default: []]
+            parts[cluster.metadata.shard(of: SlotID(key: key.span)) ?? .metadata, default: []]
                 .append(key)
         }
         return parts.values.map(KeyFamily.ordered)

@@ -398,8 +398,8 @@ struct KeyGate {
     ) -> Bool {
         let batch = Int(KeyMover.batchByteCount)
         guard replicas.shards[shard].ownedMachine.quota(of: SpreadRules.database)?.free != 0,
-            let group = services.cluster.directory.shard(of: source),
-            let record = services.cluster.directory.shards[group]
+            let group = services.cluster.metadata.shard(of: source),
+            let record = services.cluster.metadata.shards[group]
         else { return false }
         var full = replicas.shards[shard].raft.followerNodes(
             withMemoryBelow: batch, now: services.executor.present)
@@ -414,7 +414,7 @@ struct KeyGate {
     ) -> Bool {
         guard executor.beginsWithOnce(row, request) else { return false }
         var context = ExecutionContext(
-            now: now, level: machine.level, database: SpreadRules.database)
+            now: now, featureVersion: machine.featureVersion, database: SpreadRules.database)
         var reply = ReplyWriter(isDiscarding: true)
         return (try? machine.dryRun(TransactionRequest.peekOnce, request, &context, &reply)) == true
     }

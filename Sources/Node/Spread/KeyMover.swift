@@ -63,13 +63,13 @@ struct KeyMover {
         source = rules.window?.isEmpty == false ? SpreadRules.homeSlot : nil
     }
 
-    /// `level` is the cluster's feature version.
-    mutating func nextStep(level: UInt16, now: Instant) -> Step? {
+    /// `featureVersion` is the cluster's feature version.
+    mutating func nextStep(featureVersion: UInt16, now: Instant) -> Step? {
         guard rules.isChanging, !isWaiting, found.isEmpty, now >= resumesAt else { return nil }
         isWaiting = true
         if let source { return .scan(source, cursor: cursor) }
         if handover == nil {
-            let window = level >= ApplyLevel.windowHandover ? rules.window : nil
+            let window = featureVersion >= FeatureVersion.windowHandover ? rules.window : nil
             handover = WindowHandover(window: window ?? 0..<0)
         }
         if let step = handover?.nextStep { return .handover(step.request, step.slot) }

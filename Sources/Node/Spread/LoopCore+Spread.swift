@@ -118,7 +118,7 @@ extension LoopCore {
         _ replicas: inout Replicas, _ services: borrowing LoopServices
     ) {
         borrower?.advance(home, services.cluster, unanswered: courier.tags, now: now.boot) { slot in
-            guard let group = services.cluster.directory.shard(of: slot) else { return false }
+            guard let group = services.cluster.metadata.shard(of: slot) else { return false }
             return replicas.target(
                 of: group, hostedAs: replicas.shard(of: slot), now: now, services) != nil
         }

@@ -17,7 +17,7 @@ struct ShardCourier<Tag> {
     }
 
     private var calls = SortedMap<SessionIndex, (tag: Tag?, group: GroupID)>()
-    /// Kept by shard, so that their channels stay open.
+    /// Kept by shard, so that their flows stay open.
     private var idle = SortedMap<GroupID, [SessionIndex]>()
     private var unsent: [(carrier: SessionIndex, isNew: Bool)] = []
     private var spent: [SessionReference] = []
@@ -28,7 +28,7 @@ struct ShardCourier<Tag> {
         _ requests: [[[UInt8]]], to location: KeyLocation, _ tag: Tag,
         _ services: inout LoopServices
     ) {
-        let group = services.cluster.directory.shard(of: location.slot) ?? .directory
+        let group = services.cluster.metadata.shard(of: location.slot) ?? .metadata
         let reused = idle[group]?.popLast()
         let carrier = reused ?? services.connections.open(.split, now: services.executor.present)
         assert(calls[carrier] == nil, "carrier \(carrier) is in use")

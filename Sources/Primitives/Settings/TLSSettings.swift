@@ -11,7 +11,7 @@ package struct TLSSettings: Equatable, Sendable {
     package var keyPath: Explicit<String?>
     package var keyPassword: Explicit<String?>
     package var authorityPath: Explicit<String?>
-    package var authorityFolder: Explicit<String?>
+    package var authorityDirectory: Explicit<String?>
     package var clientCheckName: String
     package var protocols: Explicit<String?>
     package var ciphers: Explicit<String?>
@@ -46,7 +46,7 @@ package struct TLSSettings: Equatable, Sendable {
             "tls.ca-cert-file", .optionalPath, default: nil, absence: "none",
             example: "\"/etc/martlet/ca.crt\"",
             "CA bundle (PEM) for verifying client certificates.")
-        authorityFolder = table.declare(
+        authorityDirectory = table.declare(
             "tls.ca-cert-dir", .optionalPath, default: nil, absence: "none",
             example: "\"/etc/martlet/ca\"",
             "CA directory, prepared with `openssl rehash`.")
@@ -74,7 +74,7 @@ package struct TLSSettings: Equatable, Sendable {
 
     package var mode: Mode { Mode(rawValue: modeName) ?? .off }
 
-    package var hasAuthority: Bool { authorityPath != nil || authorityFolder != nil }
+    package var hasAuthority: Bool { authorityPath != nil || authorityDirectory != nil }
 
     /// Whether clients must show a certificate: `yes`, `optional` or `no`.
     package var clientCheck: String {
@@ -107,7 +107,7 @@ package struct TLSSettings: Equatable, Sendable {
         case "tls-key-file": \.keyPath
         case "tls-key-file-pass": \.keyPassword
         case "tls-ca-cert-file": \.authorityPath
-        case "tls-ca-cert-dir": \.authorityFolder
+        case "tls-ca-cert-dir": \.authorityDirectory
         case "tls-protocols": \.protocols
         case "tls-ciphers": \.ciphers
         case "tls-ciphersuites": \.cipherSuites

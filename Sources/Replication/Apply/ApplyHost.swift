@@ -36,8 +36,8 @@ enum ApplyEvent {
     case evicted(DatabaseID, byteCount: Int, [AppliedEviction])
     indirect case emptied(DatabaseID, ExecutionContext)
     /// The key has more blocked writes than one command may serve.
-    case waitersLeft(key: UInt64)
-    case unblocked(UInt64, WaiterQueue.Waiter?, ReplyTicket?, WaitEnding)
+    case blockedClientsLeft(key: UInt64)
+    case unblocked(UInt64, BlockedClientQueue.BlockedClient?, ReplyTicket?, WaitEnding)
     /// A new term, a split or a change of custody has ended the wait.
     case dropped(UInt64, SlotID, ReplyTicket?)
 }

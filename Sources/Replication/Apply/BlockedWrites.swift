@@ -29,7 +29,8 @@ struct BlockedWrites {
             return detour(
                 ticket, tag: tag, keys: machine.discovery.keys, dropsChain: dropsChain, &host)
         }
-        let number = machine.waiters.add(request, row: row, wait, at: location, tag: tag, services)
+        let number = machine.blockedClients.add(
+            request, row: row, wait, at: location, tag: tag, services)
         let place = WaitingPlace(shard: shard, number: number, isRead: false)
         services.onLoop { host.noteStart(of: wait, at: place, for: ticket, now: now, using: &$0) }
     }
@@ -49,7 +50,7 @@ struct BlockedWrites {
         after request: borrowing Request, row: Int, in database: DatabaseID,
         _ context: inout ExecutionContext, _ host: inout some Host, _ services: inout some Services
     ) {
-        guard machine.hasWaiters else { return }
+        guard machine.hasBlockedClients else { return }
         let changed = changedKeys(by: request, row: row, in: database, &services)
         serve(for: changed, &context, &host, &services)
     }
@@ -60,7 +61,7 @@ struct BlockedWrites {
         _ services: inout some Services
     ) -> ChangedKeys {
         let changed = machine.takeChanges(in: database)
-        guard machine.level < ApplyLevel.changes else { return changed }
+        guard machine.featureVersion < FeatureVersion.changes else { return changed }
         // There, a write changes what it names.
         guard let named = services.executor.keyHashes(of: request, row: row, in: database) else {
             return ChangedKeys(of: database)
@@ -84,12 +85,12 @@ struct BlockedWrites {
         var position = 0
         var servedCount = 0
         while position < changed.hashes.count {
-            lines: for line in machine.waiters.lines(waitingFor: changed.hashes[position]) {
+            lines: for line in machine.blockedClients.lines(waitingFor: changed.hashes[position]) {
                 var last: UInt64 = 0
-                while let number = machine.waiters.next(in: line, after: last) {
+                while let number = machine.blockedClients.next(in: line, after: last) {
                     guard servedCount < BlockedClients.batchLimit else {
                         // Another entry serves the rest. If it is lost, so is the term, which ends their waits.
-                        report(.waitersLeft(key: changed.hashes[position]), &host, &services)
+                        report(.blockedClientsLeft(key: changed.hashes[position]), &host, &services)
                         break lines
                     }
                     guard
@@ -99,7 +100,8 @@ struct BlockedWrites {
                     else { break }
                     // An element may move to a list whose line has had its turn.
                     changed.append(
-                        served, from: machine.level < ApplyLevel.collections ? 0 : position)
+                        served,
+                        from: machine.featureVersion < FeatureVersion.collections ? 0 : position)
                     last = number
                     servedCount += 1
                 }
@@ -117,9 +119,10 @@ struct BlockedWrites {
         of database: DatabaseID, _ context: inout ExecutionContext, _ host: inout some Host,
         _ services: inout some Services
     ) {
-        for number in machine.waiters.numbers where machine.waiters[number]?.database == database {
+        for number in machine.blockedClients.numbers
+        where machine.blockedClients[number]?.database == database {
             let served = retry(number, mayWait: true, &context, &host, &services)
-            guard let served, machine.level >= ApplyLevel.collections else { continue }
+            guard let served, machine.featureVersion >= FeatureVersion.collections else { continue }
             serve(for: served, &context, &host, &services)
         }
         report(.emptied(database, context), &host, &services)
@@ -132,26 +135,28 @@ struct BlockedWrites {
         _ number: UInt64, mayWait: Bool, for key: UInt64? = nil, _ context: inout ExecutionContext,
         _ host: inout some Host, _ services: inout some Services
     ) -> ChangedKeys? {
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
-        let ticket = machine.waiters.ticket(of: number)
+        guard let blockedClient = machine.blockedClients[number] else { return ChangedKeys() }
+        let ticket = machine.blockedClients.ticket(of: number)
         if machine.checksOwnership,
-            !services.executor.hasCustody(ofKept: waiter.request, on: machine, in: waiter.database)
+            !services.executor.hasCustody(
+                ofKept: blockedClient.request, on: machine, in: blockedClient.database)
         {
-            dropWaiter(number)
-            report(.dropped(number, waiter.slot, ticket), &host, &services)
+            dropBlockedClient(number)
+            report(.dropped(number, blockedClient.slot, ticket), &host, &services)
             return ChangedKeys()
         }
         context.begin(
-            in: waiter.database, slot: waiter.slot, seed: SplitMix64.mix(context.seed ^ number))
+            in: blockedClient.database, slot: blockedClient.slot,
+            seed: SplitMix64.mix(context.seed ^ number))
         // It is a part of the write that serves it.
         let inlineWork = exchange(&context.inlineWork, with: .max)
         defer { context.inlineWork = inlineWork }
         context.mayWait = mayWait
-        context.waiter = number
+        context.blockedClient = number
         context.shard.servedKey = key
         var frame = RequestFrame()
-        let bytes = waiter.request.span
-        let reply = services.beginReply(ticket, tag: waiter.tag)
+        let bytes = blockedClient.request.span
+        let reply = services.beginReply(ticket, tag: blockedClient.tag)
         services.executor.calls.begin()
         let errorCount = services.writer.errorCount
         let session = reply.recipient
@@ -165,16 +170,17 @@ struct BlockedWrites {
         services.executor.workInTurn += context.report.work
         if local.audience.wantsKeys { local.audience.tellChangedKeys(by: nil, on: machine) }
         guard context.report.wait == nil else {
-            machine.forgetChanges(in: waiter.database)
+            machine.forgetChanges(in: blockedClient.database)
             services.cancelReply(reply)
             return nil
         }
         var changed = ChangedKeys()
         if let row {
             changed = changedKeys(
-                by: Request(bytes: bytes, frame: frame), row: row, in: waiter.database, &services)
+                by: Request(bytes: bytes, frame: frame), row: row, in: blockedClient.database,
+                &services)
         }
-        machine.waiters.remove(number)
+        machine.blockedClients.remove(number)
         let place = WaitingPlace(shard: shard, number: number, isRead: false)
         services.onLoop { host.noteEnd(of: place, for: ticket, using: &$0) }
         if ticket != nil, let row {
@@ -182,8 +188,8 @@ struct BlockedWrites {
                 row, bytes, of: session, hasFailed: services.writer.errorCount != errorCount,
                 sharesReading: false)
         }
-        if services.settings.fault != .servedWithoutReceipt, waiter.tag.isSet {
-            local.receipts.add(replyIn: services.writer, for: waiter.tag, at: index)
+        if services.settings.fault != .servedWithoutReceipt, blockedClient.tag.isSet {
+            local.receipts.add(replyIn: services.writer, for: blockedClient.tag, at: index)
         }
         services.endReply(reply)
         return changed
@@ -200,18 +206,22 @@ struct BlockedWrites {
         var keys = keysHeldUp(by: number, &services)
         if ending == .timeOut {
             let served = retry(number, mayWait: false, &context, &host, &services)
-            if let served, machine.level >= ApplyLevel.collections { keys.append(served) }
+            if let served, machine.featureVersion >= FeatureVersion.collections {
+                keys.append(served)
+            }
             return serve(for: keys, &context, &host, &services)
         }
-        let (ticket, waiter) = (machine.waiters.ticket(of: number), machine.waiters[number])
+        let (ticket, blockedClient) = (
+            machine.blockedClients.ticket(of: number), machine.blockedClients[number]
+        )
         if ending == .gone {
-            dropWaiter(number)
-        } else if let tag = waiter?.tag {
-            machine.waiters.remove(number)
+            dropBlockedClient(number)
+        } else if let tag = blockedClient?.tag {
+            machine.blockedClients.remove(number)
             let reply = Array("-\(CommandError.unblockedByClient.text)\r\n".utf8)
             if tag.isSet { local.receipts.add(reply.span, for: tag, at: index) }
         }
-        report(.unblocked(number, waiter, ticket, ending), &host, &services)
+        report(.unblocked(number, blockedClient, ticket, ending), &host, &services)
         serve(for: keys, &context, &host, &services)
     }
 
@@ -224,9 +234,9 @@ struct BlockedWrites {
         for position in 0..<bytes.count / 8 {
             attempts[bytes.littleEndian(UInt64.self, at: 8 * position)] = true
         }
-        for number in machine.waiters.numbers where services.settings.fault != .waiterOutlivesSettle
-        {
-            guard let tag = machine.waiters[number]?.tag, attempts[tag.attempt] != nil else {
+        for number in machine.blockedClients.numbers
+        where services.settings.fault != .waiterOutlivesSettle {
+            guard let tag = machine.blockedClients[number]?.tag, attempts[tag.attempt] != nil else {
                 continue
             }
             endWait(number, .gone, &context, &host, &services)
@@ -237,14 +247,15 @@ struct BlockedWrites {
     /// The hashes of the keys for which others may have their turn when a request waits no longer: those of a lock,
     /// where it may have been the one that had to be alone.
     private func keysHeldUp(by number: UInt64, _ services: inout some Services) -> ChangedKeys {
-        guard let waiter = machine.waiters[number] else { return ChangedKeys() }
+        guard let blockedClient = machine.blockedClients[number] else { return ChangedKeys() }
         var frame = RequestFrame()
-        guard let row = services.executor.parseKept(waiter.request.span, into: &frame),
+        guard let row = services.executor.parseKept(blockedClient.request.span, into: &frame),
             services.executor.table.rows[row].coordinates
         else { return ChangedKeys() }
         return ChangedKeys(
             services.executor.keyHashes(
-                of: Request(bytes: waiter.request.span, frame: frame), row: row, in: waiter.database
+                of: Request(bytes: blockedClient.request.span, frame: frame), row: row,
+                in: blockedClient.database
             ) ?? [])
     }
 
@@ -252,28 +263,30 @@ struct BlockedWrites {
     func drop(
         _ host: inout some Host, _ services: inout some Services, where isDropped: (SlotID) -> Bool
     ) {
-        for number in machine.waiters.numbers {
-            guard let waiter = machine.waiters[number], case let slot = waiter.slot else {
+        for number in machine.blockedClients.numbers {
+            guard let blockedClient = machine.blockedClients[number],
+                case let slot = blockedClient.slot
+            else {
                 continue
             }
             if !isDropped(slot),
                 services.executor.hasCustody(
-                    ofKept: waiter.request, on: machine, in: waiter.database)
+                    ofKept: blockedClient.request, on: machine, in: blockedClient.database)
             {
                 continue
             }
-            let ticket = machine.waiters.ticket(of: number)
-            dropWaiter(number)
+            let ticket = machine.blockedClients.ticket(of: number)
+            dropBlockedClient(number)
             report(.dropped(number, slot, ticket), &host, &services)
         }
     }
 
     /// Ends a wait without any effect, in the entry being applied.
-    private func dropWaiter(_ number: UInt64) {
-        if let tag = machine.waiters[number]?.tag, tag.isSet {
+    private func dropBlockedClient(_ number: UInt64) {
+        if let tag = machine.blockedClients[number]?.tag, tag.isSet {
             local.receipts.addDropped(tag, at: index)
         }
-        machine.waiters.drop(number)
+        machine.blockedClients.drop(number)
     }
 
     private func report(

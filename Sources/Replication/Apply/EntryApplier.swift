@@ -36,20 +36,20 @@ struct EntryApplier {
         of entry: LogEntry, for machine: StateMachine, knowing known: UInt16
     ) -> String? {
         guard entry.kind == .command else { return nil }
-        let level: UInt16
-        if machine.kind == .directory {
-            guard let command = try? DirectoryCommand(decoding: entry.payload.array) else {
+        let featureVersion: UInt16
+        if machine.kind == .metadata {
+            guard let command = try? MetadataCommand(decoding: entry.payload.array) else {
                 return "it is an unknown command"
             }
-            level = command.level
+            featureVersion = command.featureVersion
         } else {
             guard let header = try? EntryPayload.header(of: entry.payload.span) else {
                 return "its format is unknown"
             }
-            level = header.level
+            featureVersion = header.featureVersion
         }
-        return level <= known
-            ? nil : "its apply level is \(level), and this release knows \(known)"
+        return featureVersion <= known
+            ? nil : "its apply level is \(featureVersion), and this release knows \(known)"
     }
 
     /// Starts the entry. `batch` has its clients' operations, if this replica proposed it.
@@ -61,12 +61,15 @@ struct EntryApplier {
         var applying = PartlyAppliedEntry(
             entry, of: shard, kind: machine.kind, batch: consume batch)
         applying.context.fault = services.executor.fault
-        applying.context.level = machine.raiseLevel(to: applying.context.level)
-        local.beginEntry(index, term: entry.term, level: applying.context.level, now: now.boot)
-        if applying.context.level >= ApplyLevel.longCommands {
+        applying.context.featureVersion = machine.raiseFeatureVersion(
+            to: applying.context.featureVersion)
+        local.beginEntry(
+            index, term: entry.term, featureVersion: applying.context.featureVersion, now: now.boot)
+        if applying.context.featureVersion >= FeatureVersion.longCommands {
             applying.context.inlineWork = services.settings.inlineWork
         } else {
-            applying.context.scriptTerms = ScriptTerms().supported(at: applying.context.level)
+            applying.context.scriptTerms = ScriptTerms().supported(
+                at: applying.context.featureVersion)
         }
         return applying
     }
@@ -90,8 +93,8 @@ struct EntryApplier {
             if applying.entry.beginsForcedTerm { machine.skipLostTokens(before: applying.entry) }
             machine.beginCaptureTerm(isForced: applying.entry.beginsForcedTerm, applying.context)
         case .configuration: break
-        case .command where machine.kind == .directory:
-            _ = machine.directory.apply(applying.entry.payload.array)
+        case .command where machine.kind == .metadata:
+            _ = machine.metadata.apply(applying.entry.payload.array)
         case .command where local.hasUnpublished:
             local.publishSlice(work: &services.executor.workInTurn)
             return (budget, false)
@@ -115,7 +118,7 @@ struct EntryApplier {
         machine.releaseNotifications(
             to: local, in: context.database, work: &services.executor.workInTurn)
         // The last blocked read may have ended meanwhile.
-        if !machine.hasWaiters { machine.forgetChanges(in: context.database) }
+        if !machine.hasBlockedClients { machine.forgetChanges(in: context.database) }
         var frame = RequestFrame()
         _ = services.executor.parseKept(suspended.bytes.span, into: &frame)
         let request = Request(bytes: suspended.bytes.span, frame: frame)
@@ -309,7 +312,7 @@ struct EntryApplier {
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
         _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
-        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+        guard services.settings.takesFastPath, !services.executor.calls.timesEach,
             let body = services.executor.table.bodies[row].write
         else { return 0 }
         let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
@@ -367,7 +370,7 @@ struct EntryApplier {
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
         _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
-        guard services.settings.takesShortWay, !services.executor.calls.timesEach,
+        guard services.settings.takesFastPath, !services.executor.calls.timesEach,
             let kind = services.executor.table.heard[row].message?.kind
         else { return 0 }
         let (firstNumber, hasClients) = (applying.number, applying.batch != nil)

@@ -24,7 +24,7 @@ struct MessagePublisher {
             local.audience.tellChangedKeys(by: author, on: machine)
         }
         guard !machine.loggedMessages.isEmpty else { return services.endReply(reply) }
-        guard machine.level < ApplyLevel.loggedMessages else {
+        guard machine.featureVersion < FeatureVersion.loggedMessages else {
             return publishMessages(
                 ending: reply, for: ticket, tag: tag, stamp: stamp, &host, &services)
         }
@@ -83,7 +83,7 @@ struct MessagePublisher {
         address: ForwardOrigin.Key, id: ConnectionID
     )? {
         guard let session = services.connections.session(ticket.session) else { return nil }
-        if case .channel(let address) = services.connections[session].origin {
+        if case .flow(let address) = services.connections[session].origin {
             return (address.origin, address.key.connection)
         }
         let own = ForwardOrigin.Key(

@@ -35,7 +35,8 @@ struct PartlyAppliedEntry: Sendable {
         commandCount = header?.commandCount ?? 0
         seed = header?.seed ?? 0
         context = ExecutionContext(
-            now: entry.stamp, index: entry.index.rawValue, level: header?.level ?? 0)
+            now: entry.stamp, index: entry.index.rawValue,
+            featureVersion: header?.featureVersion ?? 0)
         context.isOfEntry = true
     }
 

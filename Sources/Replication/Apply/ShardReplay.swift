@@ -45,8 +45,8 @@ package final class ShardReplay {
     private lazy var runner = JobRunner(settings: services.settings)
 
     /// Starts with the empty state that `group` had at bootstrap.
-    package init(_ group: GroupID, in metadata: DirectoryState) throws {
-        var settings = LoopSettings(nodeID: NodeID(1), journal: JournalSettings())
+    package init(_ group: GroupID, in metadata: ClusterMetadata) throws {
+        var settings = LoopSettings(nodeID: NodeID(1), wal: WALSettings())
         // There are no worker threads.
         settings.inlineWork = .max
         services = DetachedServices(settings)
@@ -80,7 +80,8 @@ package final class ShardReplay {
     ) throws {
         for entry in entries {
             try check(
-                entry, EntryApplier.unknownPart(of: entry, for: machine, knowing: ApplyLevel.newest)
+                entry,
+                EntryApplier.unknownPart(of: entry, for: machine, knowing: FeatureVersion.newest)
             )
             var applying = applier.begin(entry, batch: nil, services)
             if let split = EntryPayload.split(by: entry) {
@@ -107,7 +108,7 @@ package final class ShardReplay {
     /// Passes the bytes of the state's snapshot file to `write`.
     package func writeSnapshot(_ write: ([UInt8]) throws -> Void) throws {
         var file = SnapshotFileWriter()
-        try write(file.header(index: applied.index, level: machine.level))
+        try write(file.header(index: applied.index, featureVersion: machine.featureVersion))
         try write(file.block(machine.beginSnapshot()))
         var isComplete = false
         while !isComplete {

@@ -10,7 +10,7 @@ import Telemetry
 /// Invariants: requests are submitted and completed in the order of their creation. Groups wait in the order of their batches.
 package struct DiskQueue {
     /// A Raft group that has records in a batch of the WAL.
-    struct Waiter {
+    struct BlockedClient {
         let batch: UInt64
         let shard: ShardIndex
         /// The group's ``RaftGroup/persistSequence`` when the batch was closed.
@@ -19,7 +19,7 @@ package struct DiskQueue {
 
     private var unsubmitted: [DiskRequest] = []
     private var inFlight = Deque<(request: DiskRequest, submittedAt: Instant)>()
-    private var waiters = Deque<Waiter>()
+    private var blockedClients = Deque<BlockedClient>()
     private(set) var syncLatency = LatencyHistogram()
 
     package var inFlightCount: Int { inFlight.count }
@@ -63,16 +63,20 @@ package struct DiskQueue {
         }
     }
 
-    mutating func add(_ waiter: Waiter) {
-        assert(waiters.last?.batch ?? 0 <= waiter.batch, "batch \(waiter.batch) is out of order")
-        waiters.append(waiter)
+    mutating func add(_ blockedClient: BlockedClient) {
+        assert(
+            blockedClients.last?.batch ?? 0 <= blockedClient.batch,
+            "batch \(blockedClient.batch) is out of order")
+        blockedClients.append(blockedClient)
     }
 
     /// Removes the next group whose records are durable.
-    mutating func popWaiter(durableBatch: UInt64) -> Waiter? {
-        guard let first = waiters.first, first.batch <= durableBatch else { return nil }
-        return waiters.removeFirst()
+    mutating func popBlockedClient(durableBatch: UInt64) -> BlockedClient? {
+        guard let first = blockedClients.first, first.batch <= durableBatch else { return nil }
+        return blockedClients.removeFirst()
     }
 
-    mutating func removeWaiters(of shard: ShardIndex) { waiters.removeAll { $0.shard == shard } }
+    mutating func removeBlockedClients(of shard: ShardIndex) {
+        blockedClients.removeAll { $0.shard == shard }
+    }
 }

@@ -220,7 +220,7 @@ extension ExecutionServices where Self: ~Copyable {
         if !context.report.isSuspended, context.report.wait == nil,
             machine.transactionUndo?.hasAbortedScript != true
         {
-            try machine.writeForWaiters(keep, request, &context, &writer)
+            try machine.writeForBlockedClients(keep, request, &context, &writer)
         }
         writer.version = version
         if isDiscarding {
@@ -255,7 +255,7 @@ extension ExecutionServices where Self: ~Copyable {
     ) {
         // The seeds of an entry's requests are consecutive, as are positions: unmixed, neighbors would draw the same numbers.
         let seed =
-            context.level >= ApplyLevel.transactionSeeds
+            context.featureVersion >= FeatureVersion.transactionSeeds
             ? SplitMix64.mix(~context.seed) : context.seed
         var progress = TransactionProgress(seed: seed, position: queued.lowerBound)
         var frame = RequestFrame()
@@ -357,7 +357,7 @@ extension ExecutionServices where Self: ~Copyable {
 
     /// Runs one command of a transaction, and counts it.
     ///
-    /// Once its replies are as long as the longest reply, no more is read for it. Below ``ApplyLevel/longCommands`` the work of reads
+    /// Once its replies are as long as the longest reply, no more is read for it. Below ``FeatureVersion/longCommands`` the work of reads
     /// counts too, and writes on collections are limited by `writeWork`.
     private mutating func runQueued(
         _ bytes: Span<UInt8>, frame: inout RequestFrame, on machine: ReplicatedState,
@@ -374,8 +374,8 @@ extension ExecutionServices where Self: ~Copyable {
         let isSpent = spentByteCount >= settings.replyByteCount
         executor.beginCall(row)
         if isWrite {
-            if writeWork >= writeWorkLimit, context.level < ApplyLevel.longCommands,
-                executor.table.rows[row].level >= ApplyLevel.collections
+            if writeWork >= writeWorkLimit, context.featureVersion < FeatureVersion.longCommands,
+                executor.table.rows[row].featureVersion >= FeatureVersion.collections
             {
                 return writer.error(
                     "ERR the transaction has worked on too many elements while all other clients wait. "
@@ -394,7 +394,9 @@ extension ExecutionServices where Self: ~Copyable {
             return writer.error(CommandError.replyTooLong(byteLimit).text)
         } else {
             execute { $0.read(row, request, on: machine, &context, into: &$1) }
-            if context.level < ApplyLevel.longCommands { spentByteCount += context.report.work }
+            if context.featureVersion < FeatureVersion.longCommands {
+                spentByteCount += context.report.work
+            }
             // It is counted with ``CommandExecutor/workInTurn`` already.
             context.report.work = 0
         }

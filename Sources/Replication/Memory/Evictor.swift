@@ -42,7 +42,7 @@ package struct Evictor: ~Copyable {
             if local.memory.wanted.waitedMilliseconds(now: now.boot) > stuckMilliseconds {
                 isStuck = true
             }
-            guard shards[index].loan == nil else { continue }
+            guard shards[index].offload == nil else { continue }
             for (database, state) in local.memory.databases where state.evictableByteCount > 0 {
                 // The others are measured by the next calls.
                 if state.spread.measuredAt == nil || measureCount < 4 {
@@ -75,10 +75,10 @@ package struct Evictor: ~Copyable {
         seed: UInt64
     ) -> [Int] {
         let all = (spreads.joined() + others).sorted { $0.worth < $1.worth }
-        let level = isByWorth ? KeySpread.level(of: all) : .max
+        let featureVersion = isByWorth ? KeySpread.featureVersion(of: all) : .max
         func cold(_ points: [KeyWorth]) -> (keyCount: Double, byteCount: Double) {
             points.reduce((0, 0)) {
-                $1.worth <= level ? ($0.0 + $1.keyCount, $0.1 + $1.byteCount) : $0
+                $1.worth <= featureVersion ? ($0.0 + $1.keyCount, $0.1 + $1.byteCount) : $0
             }
         }
         let total = cold(all).byteCount
@@ -150,7 +150,7 @@ package struct Evictor: ~Copyable {
 
     /// Whether the shard is led here, has something to free, and can log an eviction now.
     static func mayEvict(in shard: borrowing Shard, now: Moment) -> Bool {
-        guard shard.isLeader, shard.loan == nil else { return false }
+        guard shard.isLeader, shard.offload == nil else { return false }
         let state = shard.local.memory
         return (!state.asks.isEmpty || state.databases.values.contains { $0.shortage > 0 })
             && !shard.isEvicting && shard.canPropose(now: now)
@@ -176,14 +176,15 @@ package struct Evictor: ~Copyable {
             var prints: [KeyPrint] = []
             machine.withKeyspace(of: database) { keyspace in
                 let victims = keyspace.chooseVictims(
-                    byteCount: byteCount, below: KeySpread.level(of: state.spread.points), by: view,
+                    byteCount: byteCount, below: KeySpread.featureVersion(of: state.spread.points),
+                    by: view,
                     from: &state.hand, lookLimit: max(512, looksAtOnce / shardCount),
                     generator: &generator)
                 work += victims.lookCount * workOfLook
                 state.note(victims, in: keyspace, by: view, at: applied, now: now.boot)
                 prints = victims.prints
             }
-            // A loan ends soon, so writes keep waiting for its keys: they still count as evictable.
+            // An offload ends soon, so writes keep waiting for its keys: they still count as evictable.
             prints = machine.withoutLoanedKeys(prints, of: database)
             if !prints.isEmpty {
                 evictions.append((database, Eviction(prints, within: view.scope)))
@@ -202,7 +203,7 @@ package struct Evictor: ~Copyable {
         let chosenAt = logged.scope.unchangedSince
         var history: [AppliedEviction] = []
         var eviction = logged
-        if machine.level >= ApplyLevel.loanedKeysStay {
+        if machine.featureVersion >= FeatureVersion.loanedKeysStay {
             eviction.prints = machine.withoutLoanedKeys(logged.prints, of: database)
         }
         eviction.scope.includesProtectedKeys = settings.fault == .protectedKeyEvicted

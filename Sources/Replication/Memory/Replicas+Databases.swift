@@ -49,7 +49,7 @@ extension Replicas {
         let machine = shards[index].ownedMachine
         let canAgree = shards[index].raft.leader != nil && memory.node.hasPresentRules
         let mayEvict =
-            machine.level >= ApplyLevel.eviction && !shards[index].isHalted
+            machine.featureVersion >= FeatureVersion.eviction && !shards[index].isHalted
             && !evictor.isOutvoted(at: position, of: shards[index], canAgree: canAgree, now: now)
         let policy = mayEvict ? memory.rules[database].policy : .none
         let halfLife =

@@ -39,7 +39,7 @@ extension Replicas {
 
     /// Counts what this loop uses, tells the other loops, and has the Raft groups tell their leaders what is left.
     package mutating func watchMemory(now: Moment, using services: inout LoopServices) {
-        let hasPresentRules = memory.own.hasPresentRules || isDirectoryPresent(services.cluster)
+        let hasPresentRules = memory.own.hasPresentRules || isMetadataPresent(services.cluster)
         memory.own = LoopMemory(hasPresentRules: hasPresentRules, spread: memory.own.spread)
         memory.reservations = GrowthReservations()
         var coming = 0
@@ -99,21 +99,21 @@ extension Replicas {
         services.warnOfRules(evictor.takeOutvotedWarning())
     }
 
-    /// Whether this loop has the directory's replica, and goes by all that its leader has committed.
-    private func isDirectoryPresent(_ cluster: borrowing ClusterView) -> Bool {
-        guard let index = shardIndexes[.directory], cluster.leaders[.directory]?.leader != nil
+    /// Whether this loop has the metadata's replica, and goes by all that its leader has committed.
+    private func isMetadataPresent(_ cluster: borrowing ClusterView) -> Bool {
+        guard let index = shardIndexes[.metadata], cluster.leaders[.metadata]?.leader != nil
         else { return false }
-        let (applied, epoch) = (shards[index].appliedIndex, cluster.directory.epoch)
+        let (applied, epoch) = (shards[index].appliedIndex, cluster.metadata.epoch)
         let recovered = min(shards[index].recoveredIndex, shards[index].raft.lastIndex)
         return applied >= max(recovered, shards[index].raft.commitIndex) && applied > .zero
             && shards[index].appliedTerm == shards[index].raft.term
-            && epoch >= shards[index].ownedMachine.directory.epoch
+            && epoch >= shards[index].ownedMachine.metadata.epoch
     }
 
     /// - Returns: How much of the shard's part is not applied yet.
     private mutating func count(_ index: ShardIndex, now: Moment) -> Int {
         let local = shards[index].local
-        guard let machine = shards[index].machine else { return countLent(index) }
+        guard let machine = shards[index].machine else { return countOffloaded(index) }
         machine.forgetFreedGarbage()
         let garbage = machine.countedGarbageByteCount
         // On its way to become data.
@@ -140,7 +140,7 @@ extension Replicas {
             machine.isLoading
             || applied < shards[index].recoveredIndex
                 && timers.uptimeMilliseconds(now: now.boot) < startMilliseconds
-        // What the folder holds may be more than the limit.
+        // What the directory holds may be more than the limit.
         if let before = local.memory.startingByteCount, machine.memoryByteCount > before {
             memory.allowance = Allowance(limit: memory.limit)
         }
@@ -172,7 +172,7 @@ extension Replicas {
     }
 
     /// The same by the sizes at the hand-over to a worker.
-    private mutating func countLent(_ index: ShardIndex) -> Int {
+    private mutating func countOffloaded(_ index: ShardIndex) -> Int {
         let (state, coming) = (shards[index].summary, shards[index].comingByteCount)
         let garbage = state.countedGarbageByteCount
         memory.own.used += state.memoryByteCount + garbage + coming
@@ -244,7 +244,7 @@ extension Replicas {
         // The writes since the last count may have replaced as much as they have brought.
         if byteCount < left, growth == 0 || memory.rules.evicts { return .coming }
         let obtainable = obtainableOnNodes(of: shards[index].local, now: now)
-        let evicts = memory.rules.evicts && machine.level >= ApplyLevel.eviction
+        let evicts = memory.rules.evicts && machine.featureVersion >= FeatureVersion.eviction
         guard evicts || memory.node.garbage > 0, byteCount < obtainable else { return .lacking }
         local.memory.wanted.note(byteCount, now: now.boot)
         return local.memory.wanted.waitedMilliseconds(now: now.boot) < patience
@@ -279,7 +279,7 @@ extension Replicas {
             return memory.rules.evicts || memory.node.garbage > 0
                 ? memory.obtainable : view(of: shard, now: now).memoryLeft
         }
-        guard let group = cluster.directory.shard(of: slot), cluster.isReplicatedHere(group) else {
+        guard let group = cluster.metadata.shard(of: slot), cluster.isReplicatedHere(group) else {
             return .max
         }
         return memory.obtainable
@@ -323,7 +323,8 @@ extension Replicas {
             local.memory.reservations.reserve(for: estimate, pendingByteCount: pending))
         // A budget never stops the write that exhausts it, so an entry with only one needs none.
         guard shards[index].open.hasEstimate else { return shards[index].open.hasEstimate = true }
-        guard machine.level >= ApplyLevel.budgets, !shards[index].open.budgeted.contains(database)
+        guard machine.featureVersion >= FeatureVersion.budgets,
+            !shards[index].open.budgeted.contains(database)
         else { return }
         shards[index].open.budgeted.insert(database)
         // A cache evicts the excess afterwards.
@@ -345,7 +346,7 @@ extension Replicas {
     /// The databases in which recurring stream entries must be postponed.
     mutating func fullDatabases(of index: ShardIndex, now: Moment) -> DatabaseMask {
         var full = DatabaseMask()
-        guard shards[index].level >= ApplyLevel.budgets else { return full }
+        guard shards[index].featureVersion >= FeatureVersion.budgets else { return full }
         for database in DatabaseID.all where obtainable(for: database, of: index, now: now) <= 0 {
             full.insert(database)
         }
@@ -373,7 +374,7 @@ extension Replicas {
 
     // MARK: Operators
 
-    /// What this loop's part of the data takes, for the home.
+    /// What this loop's part of the data takes, for the control plane.
     mutating func memoryUse(now: Instant, _ statistics: LoopStatistics) -> MemoryUse {
         let isRefusing = memory.refusals.observe(statistics.memoryRefusals, now: now)
         return MemoryUse(

@@ -31,7 +31,8 @@ extension Replicas {
         else { return }
         memory.lagCheckedAt = now.boot
         for index in roster.due where shards[index].kind == .shard && shards[index].isLeader {
-            guard let machine = shards[index].machine, machine.level >= ApplyLevel.shardSizes
+            guard let machine = shards[index].machine,
+                machine.featureVersion >= FeatureVersion.shardSizes
             else { continue }
             let applied = shards[index].appliedIndex
             let earlier = exchange(&shards[index].local.memory.lagCheckIndex, with: applied)
@@ -56,18 +57,18 @@ extension Replicas {
                 obtainable: memory.obtainable,
                 shardCount: shardIndexes.count * services.settings.loopCount)
         // What running scripts store isn't counted before they end. Without grants, each halves the limit.
-        let runningCount = roster.due.count { shards[$0].loan?.kind == .loggedScript }
+        let runningCount = roster.due.count { shards[$0].offload?.kind == .loggedScript }
         for index in roster.due
         where shards[index].kind == .shard {
             let others = shards[index].raft.configuration.members.map(\.node).filter {
                 $0 != services.settings.nodeID
             }
-            let hasGrants = shards[index].level >= ApplyLevel.scriptAdmission
+            let hasGrants = shards[index].featureVersion >= FeatureVersion.scriptAdmission
             shards[index].local.scriptMemoryLimit =
                 scriptHeadroom.limit(beside: others) >> (hasGrants ? 0 : runningCount)
             // The shared heartbeat speaks for a sleeping shard.
             guard scriptHeadroom.isNoticeDue, !shards[index].raft.isAsleep else { continue }
-            for node in others where shards[index].level >= ApplyLevel.longCommands {
+            for node in others where shards[index].featureVersion >= FeatureVersion.longCommands {
                 send(.scriptHeadroom(own), of: index, to: node, over: .consensus, using: &services)
             }
         }
@@ -149,7 +150,7 @@ extension Replicas {
         _ content: MemoryNotice.Content, of index: ShardIndex, to node: NodeID, over link: LinkKind,
         using services: inout LoopServices
     ) {
-        guard shards[index].level >= ApplyLevel.eviction else { return }
+        guard shards[index].featureVersion >= FeatureVersion.eviction else { return }
         let body = MemoryNotice(content, of: shards[index].group).encode()
         services.outbox.send(PeerFrame(type: .memory, body: body), to: node, over: link)
     }

@@ -16,7 +16,7 @@ extension Replicas {
         in database: DatabaseID, of index: ShardIndex, session: SessionIndex, now: Moment,
         using services: inout LoopServices
     ) -> (room: Room, memory: ScriptTerms.Memory)? {
-        guard shards[index].view.level >= ApplyLevel.queueReserve,
+        guard shards[index].view.featureVersion >= FeatureVersion.queueReserve,
             mayHaveReserve || shards[index].local.memory.hasQuota,
             services.settings.fault != .reserveStaysClosed,
             let (claim, talliesScripts) = services.executor.reserveClaim(
@@ -109,7 +109,9 @@ extension Replicas {
         guard report.isDue else { return }
         let room = isInUse ? memory.reserveRoom : QueueReserve.Room()
         for index in roster.due(orAll: report.includesSleepers)
-        where shards[index].kind == .shard && shards[index].level >= ApplyLevel.queueReserve {
+        where shards[index].kind == .shard
+            && shards[index].featureVersion >= FeatureVersion.queueReserve
+        {
             for member in shards[index].raft.configuration.members
             where member.node != services.settings.nodeID {
                 send(

@@ -164,6 +164,6 @@ package struct ScriptAdmission {
 
 extension Shard {
     fileprivate func runsGrantedScript(at index: LogIndex) -> Bool {
-        appliedIndex.next == index && loan != nil && loan?.waiting == nil
+        appliedIndex.next == index && offload != nil && offload?.waiting == nil
     }
 }

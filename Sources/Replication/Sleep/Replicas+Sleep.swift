@@ -14,7 +14,7 @@ extension Replicas {
 
     /// Whether something waits for snapshots of shards that may be dormant.
     var isSnapshotWanted: Bool {
-        saves.status.isRunning || !copies.wanted.isEmpty || !journal.groupsToSnapshot.isEmpty
+        saves.status.isRunning || !copies.wanted.isEmpty || !wal.groupsToSnapshot.isEmpty
     }
 
     /// Ticks a group, and lets it sleep if it is idle.
@@ -35,8 +35,9 @@ extension Replicas {
         -> Bool
     {
         guard let least = services.settings.idleMilliseconds, !runState.isStopping,
-            services.cluster.directory.level >= ApplyLevel.idleShards, shards[index].isReady,
-            shards[index].loan == nil, shards[index].appliedIndex == shards[index].raft.lastIndex
+            services.cluster.metadata.featureVersion >= FeatureVersion.idleShards,
+            shards[index].isReady,
+            shards[index].offload == nil, shards[index].appliedIndex == shards[index].raft.lastIndex
         else { return false }
         guard shards[index].isLeader else { return true }
         let unused = min(
@@ -51,7 +52,7 @@ extension Replicas {
         guard unused >= shards[index].use.patience(usual: least * commitTime / 2) else {
             return false
         }
-        guard let record = services.cluster.directory.shards[shards[index].group] else {
+        guard let record = services.cluster.metadata.shards[shards[index].group] else {
             return true
         }
         return configuration == Configuration(voters: record.target)

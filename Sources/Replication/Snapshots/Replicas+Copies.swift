@@ -160,7 +160,7 @@ extension Replicas {
         }
         if offset + bytes.count == total {
             copies.pins.release(group, index)
-            diskQueue.enqueue { journal.hold(copies.pins.files, into: &$0) }
+            diskQueue.enqueue { wal.hold(copies.pins.files, into: &$0) }
         }
         let reply = services.connections.beginReply(ticket)
         services.connections.writer.array(3)
@@ -183,7 +183,7 @@ extension Replicas {
     }
 
     /// Drops the pins that have expired or lost their file, and with `needsSpace` those that keep a superseded one.
-    mutating func dropPins(needsSpace: Bool = false, unreadable: JournalFile? = nil, now: Moment) {
+    mutating func dropPins(needsSpace: Bool = false, unreadable: WALFile? = nil, now: Moment) {
         guard !copies.pins.isEmpty else { return }
         var pins = copies.pins
         pins.remove(now: now.boot) { pin in
@@ -195,7 +195,7 @@ extension Replicas {
             return needsSpace && shards[shard].storedSnapshot?.metadata.index != pin.index
         }
         copies.pins = pins
-        diskQueue.enqueue { journal.hold(pins.files, into: &$0) }
+        diskQueue.enqueue { wal.hold(pins.files, into: &$0) }
     }
 
     /// Forgets copies and closes their files: one that a later snapshot has replaced takes room on the disk until then.

@@ -10,12 +10,12 @@ extension Replicas {
     // MARK: Beginning
 
     /// Begins a snapshot of a shard whose log has grown too long, or keeps old segments in use, or
-    /// that a follower waits for, or whose last one is damaged. There is one at a time.
+    /// that a follower waits for, or whose last one is corrupt. There is one at a time.
     mutating func snapshotLongLogs(now: Moment, using services: inout LoopServices) {
         guard snapshots.writers.isEmpty, !runState.isStopping,
             diskWatch.allowsSnapshot(now: now.boot)
         else { return }
-        let pinning = journal.groupsToSnapshot
+        let pinning = wal.groupsToSnapshot
         var longest: (index: ShardIndex, byteCount: Int)?
         for index in roster.due(orAll: isSnapshotWanted) where !shards[index].isRetired {
             let group = shards[index].group
@@ -26,7 +26,7 @@ extension Replicas {
                 || saves.wantsSnapshot(
                     of: index, stored: shards[index].storedSnapshot?.metadata.index ?? .zero)
             let byteCount =
-                journal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
+                wal.logByteCount(of: group) + shards[index].local.replayWork / workOfLogByte
             guard
                 isWanted || pinning.contains(group)
                     || isLogTooLong(byteCount, of: index, using: services), maySnapshot(index),
@@ -66,7 +66,7 @@ extension Replicas {
             beginSnapshot(of: index, using: &services)
         }
         copies.pins.add(group, seen, stored: stored, owner: owner, now: now.boot)
-        diskQueue.enqueue { journal.hold(copies.pins.files, into: &$0) }
+        diskQueue.enqueue { wal.hold(copies.pins.files, into: &$0) }
         return true
     }
 
@@ -150,7 +150,7 @@ extension Replicas {
 
     /// The state, unless a worker has it. A script may wait long for its grant, and other shards need the writer meanwhile.
     private func scannableMachine(of index: ShardIndex) -> StateMachine? {
-        shards[index].machine ?? shards[index].loan?.waiting?.job.machine
+        shards[index].machine ?? shards[index].offload?.waiting?.job.machine
     }
 
     /// The snapshot's file is durable.
@@ -167,7 +167,7 @@ extension Replicas {
         services.statistics.snapshotsTaken += 1
         shards[index].local.savedChangeCount = shards[index].local.changeCountAtSnapshot
         shards[index].isSnapshotRecordOpen = true
-        journal.append(.snapshot(group, done.metadata))
+        wal.append(.snapshot(group, done.metadata))
         store(done, of: index)
         for member in snapshots.sender.takeWaiting(of: group) where shards[index].isLeader {
             startTransfer(of: index, to: member, isFresh: true, now: now, using: &services)
@@ -189,7 +189,7 @@ extension Replicas {
     /// Keeps as much room as the next snapshot of every replica may take. Each replaces its predecessor before the next one begins.
     mutating func keepSnapshotReserve(now: Moment, using services: inout LoopServices) {
         let isWriting = !snapshots.writers.isEmpty || !snapshots.receiver.groups.isEmpty
-        guard journal.isOpen, !runState.isStopping,
+        guard wal.isOpen, !runState.isStopping,
             snapshots.reserve.isDue(isWriting: isWriting, now: now.boot)
         else { return }
         var (largest, growth, written) = (0, 0, snapshots.writers.writtenByteCount)
@@ -207,7 +207,7 @@ extension Replicas {
             growth += max(0, byteCount + framingByteCount - stored)
         }
         snapshots.reserve.keep(
-            largest + growth + journal.settings.reserveByteCount,
+            largest + growth + wal.settings.reserveByteCount,
             written: isWriting ? written : nil, now: now.boot, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
     }
@@ -223,9 +223,9 @@ extension Replicas {
             switch effect {
             case .file(let operation, let purpose): request(operation, purpose, using: &services)
             case .begin(let group, let index):
-                journal.expectSnapshot(group, index)
+                wal.expectSnapshot(group, index)
                 request(.begin(group, index), .begin(group, index), using: &services)
-            case .abandon(let group, let index): journal.abandonSnapshot(group, index)
+            case .abandon(let group, let index): wal.abandonSnapshot(group, index)
             case .send(let frame, let node):
                 services.outbox.send(
                     PeerFrame(type: .snapshotChunk, body: frame.encode()), to: node, over: .bulk)
@@ -256,7 +256,7 @@ extension Replicas {
         case .full(let code, let operation):
             diskWatch.noteSnapshotRefused(
                 DiskError(code: code, operation: operation), using: &services)
-            diskQueue.enqueue { journal.giveBackSpares(into: &$0) }
+            diskQueue.enqueue { wal.giveBackSpares(into: &$0) }
             if let file = purpose.writtenFile {
                 diskWatch.postponeSnapshots(now: now.boot)
                 saves.noteFullDisk()
@@ -267,7 +267,7 @@ extension Replicas {
             return
         case .reserved(let byteCount):
             if snapshots.reserve.changed(to: byteCount, now: now.boot) {
-                diskQueue.enqueue { journal.giveBackSpares(into: &$0) }
+                diskQueue.enqueue { wal.giveBackSpares(into: &$0) }
                 dropPins(needsSpace: true, now: now)
             }
         case .bytes(let read): bytes = read
@@ -302,7 +302,7 @@ extension Replicas {
     }
 }
 
-/// The size of a snapshot without its keys and values; for the directory, of the whole snapshot.
+/// The size of a snapshot without its keys and values; for the metadata, of the whole snapshot.
 private let framingByteCount = 16 << 10
 
 /// So much ``CommandReport/work`` takes about as long to replay as one byte of a log.

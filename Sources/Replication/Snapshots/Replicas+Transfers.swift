@@ -22,7 +22,7 @@ extension Replicas {
         let target = SnapshotSender.Target(group: group, member: member)
         if snapshots.sender.resume(target, now: now.boot, into: &snapshotEffects) { return }
         // A shard that waits for a grant can't take a snapshot, and may need this follower to commit the grant.
-        let takesAny = isFresh || shards[index].loan?.waiting != nil
+        let takesAny = isFresh || shards[index].offload?.waiting != nil
         guard let stored = shards[index].storedSnapshot,
             stored.metadata.index.next
                 >= (takesAny
@@ -33,7 +33,7 @@ extension Replicas {
         if stored.byteCount >= 1 << 20 {
             services.outbox.log(
                 .info,
-                "sending a snapshot of shard \(group) (\(stored.byteCount >> 20) MB) to node \(services.cluster.directory.label(member.node))"
+                "sending a snapshot of shard \(group) (\(stored.byteCount >> 20) MB) to node \(services.cluster.metadata.label(member.node))"
             )
         }
         let isPaced = canWait(target, using: services)
@@ -46,9 +46,9 @@ extension Replicas {
         -> Bool
     {
         let wanted =
-            group == .directory
-            ? services.cluster.directory.nodes[member.node]?.directoryReplica
-            : services.cluster.directory.shards[group]?.replica(on: member.node)
+            group == .metadata
+            ? services.cluster.metadata.nodes[member.node]?.metadataReplica
+            : services.cluster.metadata.shards[group]?.replica(on: member.node)
         return wanted == nil || wanted == member.replica
     }
 
@@ -73,9 +73,9 @@ extension Replicas {
     private func canWait(
         _ transfer: SnapshotSender.Target, using services: borrowing LoopServices
     ) -> Bool {
-        guard let index = shardIndexes[transfer.group], transfer.group != .directory,
+        guard let index = shardIndexes[transfer.group], transfer.group != .metadata,
             !shards[index].raft.configuration.hasVote(transfer.member.replica),
-            journal.logByteCount(of: transfer.group) <= services.settings.limits.entryCacheByteCount
+            wal.logByteCount(of: transfer.group) <= services.settings.limits.entryCacheByteCount
         else { return false }
         let now = services.executor.present.boot
         return shards[index].raft.progress.allSatisfy {
@@ -83,22 +83,23 @@ extension Replicas {
         }
     }
 
-    /// The file of a shard's snapshot is damaged. The state is still in memory: another snapshot is taken,
+    /// The file of a shard's snapshot is corrupt. The state is still in memory: another snapshot is taken,
     /// also for the followers that were being sent this one.
     mutating func renewSnapshot(
-        of group: GroupID, _ snapshotIndex: LogIndex, because damage: DecodingFailure, now: Moment,
+        of group: GroupID, _ snapshotIndex: LogIndex, because corruption: DecodingFailure,
+        now: Moment,
         using services: inout LoopServices
     ) {
         let members = snapshots.sender.cancel(group, snapshotIndex)
         guard let index = shardIndexes[group] else { return }
         if shards[index].storedSnapshot?.metadata.index == snapshotIndex {
-            services.statistics.damagedSnapshots += 1
+            services.statistics.corruptSnapshots += 1
             shards[index].storedSnapshot = nil
             shards[index].mustRenewSnapshot = true
-            let file = JournalFile.snapshot(group, snapshotIndex)
+            let file = WALFile.snapshot(group, snapshotIndex)
             services.outbox.log(
                 .error,
-                "corruption in \(file) at offset \(damage.offset): no readable \(damage.what); taking a new snapshot"
+                "corruption in \(file) at offset \(corruption.offset): no readable \(corruption.what); taking a new snapshot"
             )
         }
         for member in members { startTransfer(of: index, to: member, now: now, using: &services) }
@@ -139,7 +140,7 @@ extension Replicas {
         let kind = shards[shard].kind
         // A shard's state can't be read before the cluster's hash secret is known; the snapshot will be sent
         // again.
-        guard kind == .directory || services.cluster.directory.isFormed else { return }
+        guard kind == .metadata || services.cluster.metadata.isFormed else { return }
         guard snapshot.metadata.index > shards[shard].raft.commitIndex else {
             // The leader has missed that the snapshot arrived, or is not needed: it gets another
             // acknowledgement.
@@ -176,13 +177,13 @@ extension Replicas {
         let (kind, state) = (shards[index].kind, shards[index].summary)
         let old = state.memoryByteCount + state.garbageByteCount + unloadedByteCount(of: index)
         guard
-            kind == .directory || shards[index].raft.lastIndex == .zero
+            kind == .metadata || shards[index].raft.lastIndex == .zero
                 || old + snapshots.receiver.duplicatedByteCount <= services.settings.limits
                     .entryCacheByteCount / 4
         else { return nil }
         let reader = SnapshotFileReader(
             kind: kind, index: snapshot.metadata.index,
-            hashSecret: services.cluster.directory.hashSecret, compactLimits: compactLimits)
+            hashSecret: services.cluster.metadata.hashSecret, compactLimits: compactLimits)
         return SnapshotReceiver.Decoding(reader: reader, oldByteCount: old)
     }
 
@@ -200,7 +201,7 @@ extension Replicas {
             handleRaftEffects(of: index, now: now, using: &services)
             // The log has overtaken it. To record it would release files that the state may still be loaded from.
             if let reader = received.reader { shards[index].abandon(reader) }
-            return journal.removeSnapshot(group, snapshotIndex)
+            return wal.removeSnapshot(group, snapshotIndex)
         }
         store(received.snapshot, of: index)
         services.statistics.snapshotsInstalled += 1
@@ -208,10 +209,10 @@ extension Replicas {
         snapshots.loader.cancel(group, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
         abandonStateCheck(of: index)
-        abandonLoan(of: index, using: &services)
+        abandonOffload(of: index, using: &services)
         let machine = shards[index].ownedMachine
         dropPartlyApplied(of: index, using: &services)
-        forgetWaiters(of: index, in: machine, using: &services)
+        forgetBlockedClients(of: index, in: machine, using: &services)
         local.audience.close(before: nil)
         if let reader = received.reader {
             machine.install(reader)
@@ -229,6 +230,6 @@ extension Replicas {
         }
         handleRaftEffects(of: index, now: now, using: &services)
         shards[index].findSplit(after: metadata.index)
-        if machine.kind == .directory { publishDirectory(machine.directory, using: &services) }
+        if machine.kind == .metadata { publishMetadata(machine.metadata, using: &services) }
     }
 }

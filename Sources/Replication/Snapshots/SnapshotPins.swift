@@ -24,7 +24,7 @@ struct SnapshotPins: Sendable {
     private var preparedUntil = SortedMap<GroupID, Instant>()
 
     var isEmpty: Bool { pins.isEmpty }
-    var files: [JournalFile] { pins.map { .snapshot($0.group, $0.index) } }
+    var files: [WALFile] { pins.map { .snapshot($0.group, $0.index) } }
 
     mutating func prepare(_ group: GroupID, now: Instant) {
         preparedUntil[group] = now.advanced(milliseconds: Self.preparedMilliseconds)

@@ -4,14 +4,14 @@ import NodeProtocol
 import Primitives
 
 /// The disk of a proxy's event loop. Without replicas its WAL has only opening and closing records, which are discarded.
-struct NullDisk: JournalDisk {
-    func files() -> [JournalFile] { [] }
+struct NullDisk: WALDisk {
+    func files() -> [WALFile] { [] }
 
-    func read(_ file: JournalFile) -> [UInt8] { [] }
+    func read(_ file: WALFile) -> [UInt8] { [] }
 
     static func makeCore(_ settings: LoopSettings, now: Moment, seed: UInt64) throws -> LoopCore {
-        let recovery = try Journal.recover(
-            from: NullDisk(), settings: settings.journal, bootID: 0, seed: seed, now: now)
+        let recovery = try WriteAheadLog.recover(
+            from: NullDisk(), settings: settings.wal, bootID: 0, seed: seed, now: now)
         return try LoopCore(
             settings: settings, recovery: recovery, disk: NullDisk(), bootID: 0, seed: seed,
             now: now)

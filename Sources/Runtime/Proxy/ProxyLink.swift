@@ -14,11 +14,11 @@ final class ProxyLink {
     /// The handshake's last message, until ``open()``.
     private var admission: [UInt8]?
     private var queue: SendQueue
-    private var decoder = FrameDecoder(isSealed: true)
+    private var decoder = FrameDecoder(isEncrypted: true)
     private var isClosed = false
 
     init(
-        shell: LoopShell, route: ProxyRoute, connection: TCPConnection, seal: LinkSeal,
+        shell: LoopShell, route: ProxyRoute, connection: TCPConnection, cipher: LinkCipher,
         admission: [UInt8]
     ) {
         self.shell = shell
@@ -26,7 +26,7 @@ final class ProxyLink {
         self.connection = connection
         self.admission = admission
         place = shell.context.clients.take()
-        queue = SendQueue(seal: seal)
+        queue = SendQueue(cipher: cipher)
         connection.onReceive = { [weak self] _, bytes in self?.received(bytes) }
         connection.onWritable = { [weak self] _ in self?.flush() }
         connection.onEnd = { [weak self] _, error in self?.close(error?.reason) }
@@ -63,10 +63,10 @@ final class ProxyLink {
     }
 
     private func received(_ bytes: Span<UInt8>) {
-        guard admission == nil, let seal = queue.seal else { return close("unexpected bytes") }
+        guard admission == nil, let cipher = queue.cipher else { return close("unexpected bytes") }
         var frames: [PeerFrame] = []
         do throws(FrameFailure) {
-            try seal.open(bytes) { plain throws(FrameFailure) in
+            try cipher.open(bytes) { plain throws(FrameFailure) in
                 try decoder.receive(plain, into: &frames)
             }
         } catch {
@@ -75,7 +75,7 @@ final class ProxyLink {
         for frame in frames where !shell.isStopping {
             if frame.type == .forward || frame.type == .query {
                 shell.received(frame, from: route.proxy)
-            } else if frame.type == .home {
+            } else if frame.type == .controlPlane {
                 shell.mailboxes[0].post(.proxyLink(.control(frame.body), route))
             } else {
                 return close("it sent a frame that only nodes may send")

@@ -10,7 +10,7 @@ struct ProxyRoute: Equatable, Sendable {
     /// The loop that owns the connection, and its number there.
     var loop: Int
     var number: Int
-    var applyLevel: UInt16
+    var featureVersion: UInt16
     var host: String
     /// A short-lived connection to a seed, under an id of its own.
     var isDiscovery: Bool
@@ -42,7 +42,7 @@ final class ProxyRouter {
     private var unflushed = SortedMap<Int, ProxyLink>()
     /// Disconnected proxies, and when the core forgets them.
     private var departures = SortedMap<NodeID, Instant>()
-    private var checkedLevel = ApplyLevel.first
+    private var checkedFeatureVersion = FeatureVersion.first
 
     /// `nil` unless the node accepts proxies.
     init?(shell: LoopShell) {
@@ -54,7 +54,8 @@ final class ProxyRouter {
     var counts: ProxyCounts {
         ProxyCounts(
             connected: routes.values.count { !$0.isDiscovery }, departed: departures.count,
-            traffic: shell.home?.proxyTraffic(now: SystemClock.now().boot) ?? ProxyActivity())
+            traffic: shell.controlPlane?.proxyTraffic(now: SystemClock.now().boot)
+                ?? ProxyActivity())
     }
 
     /// Takes over a connection whose other end has proven `proxy.secret`.
@@ -63,12 +64,15 @@ final class ProxyRouter {
         _ handshake: LinkHandshake
     ) throws(HandshakeFailure) {
         let peer = agreement.peer
-        guard let seal = handshake.makeSeal(), handshake.remainder.isEmpty,
+        guard let cipher = handshake.makeCipher(), handshake.remainder.isEmpty,
             !shell.links.contains(where: { $0.peer.node == peer.node })
         else { throw .malformed("an unencrypted proxy link, or a member's id") }
-        guard shell.core.clusterLevel >= ApplyLevel.failover else { throw .proxy(.featureVersion) }
+        guard shell.core.clusterFeatureVersion >= FeatureVersion.failover else {
+            throw .proxy(.featureVersion)
+        }
         let route = ProxyRoute(
-            proxy: peer.node, loop: shell.index, number: number, applyLevel: agreement.applyLevel,
+            proxy: peer.node, loop: shell.index, number: number,
+            featureVersion: agreement.featureVersion,
             host: connection.remoteAddress?.host ?? "an unknown address",
             isDiscovery: peer.kind != .bulk)
         let hasSamePassword = try checkPassword(of: peer, at: route.host)
@@ -76,7 +80,8 @@ final class ProxyRouter {
         var admission: [UInt8] = []
         handshake.admit(into: &admission)
         links[number] = ProxyLink(
-            shell: shell, route: route, connection: connection, seal: seal, admission: admission)
+            shell: shell, route: route, connection: connection, cipher: cipher, admission: admission
+        )
         if !hasSamePassword { links[number]?.send(ProxyHost.passwordWarning) }
         shell.mailboxes[0].post(.proxyLink(.announce(isUp: true), route))
     }
@@ -95,7 +100,7 @@ final class ProxyRouter {
         case .changed(let isUp): if isUp { connect(route) } else { disconnect(route) }
         case .control(let body):
             guard routes[route.proxy] == route else { return }
-            shell.home?.received(frame: body, fromProxy: route, now: shell.eventTime())
+            shell.controlPlane?.received(frame: body, fromProxy: route, now: shell.eventTime())
         case .send(let frame): linkToFlush(route)?.send(frame)
         case .tellWhenSent(let loop): linkToFlush(route)?.tellWhenSent(loop)
         case .drained: shell.core.linkIsFree(to: route.proxy, now: shell.eventTime())
@@ -113,10 +118,10 @@ final class ProxyRouter {
             departures[proxy] = nil
             shell.core.forgetProxy(proxy)
         }
-        guard checkedLevel != shell.core.clusterLevel else { return }
-        checkedLevel = shell.core.clusterLevel
-        for link in links.values where link.route.applyLevel < checkedLevel {
-            link.close("its release is too old for feature version \(checkedLevel)")
+        guard checkedFeatureVersion != shell.core.clusterFeatureVersion else { return }
+        checkedFeatureVersion = shell.core.clusterFeatureVersion
+        for link in links.values where link.route.featureVersion < checkedFeatureVersion {
+            link.close("its release is too old for feature version \(checkedFeatureVersion)")
         }
     }
 
@@ -156,7 +161,7 @@ final class ProxyRouter {
             links[route.number]?.close()
             links[route.number] = nil
         }
-        shell.home?.proxyLinkLost(route.proxy)
+        shell.controlPlane?.proxyLinkLost(route.proxy)
         tellCore(of: route, isUp: false)
     }
 
@@ -166,7 +171,7 @@ final class ProxyRouter {
         let timeout = shell.context.configuration.settings.proxyTimeoutMilliseconds
         departures[route.proxy] = isUp ? nil : now.boot.advanced(milliseconds: timeout)
         shell.core.linkChanged(
-            route.proxy, .bulk, isUp: isUp, applyLevel: route.applyLevel, now: now)
+            route.proxy, .bulk, isUp: isUp, featureVersion: route.featureVersion, now: now)
         guard shell.index == 0 else { return }
         let event = isUp ? "connected" : "disconnected"
         shell.context.log(.info, "proxy \(route.proxy) at \(route.host) has \(event)")

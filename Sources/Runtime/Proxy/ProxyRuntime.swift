@@ -18,7 +18,7 @@ package final class ProxyRuntime: Sendable {
         Heap.keepFreedMemory()
         Heap.shareOneHeap()
         let context = LoopContext(
-            configuration: configuration, dataFolder: nil, state: state,
+            configuration: configuration, dataDirectory: nil, state: state,
             secrets: configuration.proxySecrets.map(ClusterSecret.init), bootID: 0,
             processID: SystemRandom.number(), crashRecorder: nil,
             descriptorCount: try NodeRuntime.allowDescriptors(configuration, loopCount: 1),
@@ -74,7 +74,7 @@ extension LoopThread {
         let shell: LoopShell
         do {
             shell = LoopShell(
-                context: context, index: 0, nodeID: id, loop: loop, journal: nil,
+                context: context, index: 0, nodeID: id, loop: loop, wal: nil,
                 core: try NullDisk.makeCore(
                     settings, now: SystemClock.now(), seed: SystemRandom.number()))
         } catch {

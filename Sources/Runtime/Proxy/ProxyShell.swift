@@ -4,7 +4,7 @@ import NodeProtocol
 import Primitives
 import Telemetry
 
-/// The shell of a ``ProxyCore``, in place of a node's ``HomeShell`` and ``Listeners``. Confined to the proxy's loop.
+/// The shell of a ``ProxyCore``, in place of a node's ``ControlPlaneShell`` and ``Listeners``. Confined to the proxy's loop.
 ///
 /// Links to members are of kind `bulk`; links to seeds, which carry only control frames, of kind `consensus`.
 final class ProxyShell {
@@ -71,7 +71,7 @@ final class ProxyShell {
         core.linkChanged(link.peer.node, isUp: link.isUp, now: now.boot, into: &effects)
         guard link.kind == .bulk else { return }
         shell.core.linkChanged(
-            link.peer.node, .bulk, isUp: link.isUp, applyLevel: link.applyLevel, now: now)
+            link.peer.node, .bulk, isUp: link.isUp, featureVersion: link.featureVersion, now: now)
         shell.context.log(.info, "\(link.subject) is \(link.isUp ? "up" : "down")")
     }
 
@@ -87,7 +87,9 @@ final class ProxyShell {
     }
 
     func received(_ frame: PeerFrame, over link: OutgoingLink) {
-        guard frame.type == .home else { return shell.received(frame, from: link.peer.node) }
+        guard frame.type == .controlPlane else {
+            return shell.received(frame, from: link.peer.node)
+        }
         let now = shell.eventTime().boot
         do throws(DecodingFailure) {
             try core.frameReceived(from: link.peer.node, body: frame.body, now: now, into: &effects)
@@ -111,7 +113,7 @@ final class ProxyShell {
                 if case .leaderHints(let hints) = message {
                     for hint in hints { link(to: hint.leader)?.retryAtOnce() }
                 }
-                shell.deliver(message, from: .home, now: now)
+                shell.deliver(message, from: .controlPlane, now: now)
             case .inherit(let settings):
                 shell.needsEndOfTurn = true
                 shell.core.inherit(settings, now: now)

@@ -11,7 +11,7 @@ struct QueryParser {
     let distance: Coordinates.Distance
     private let dialect: Int
     let parameters: QueryParameters
-    /// Whether the level is at least ``ApplyLevel/searchCompatibility``.
+    /// Whether the feature version is at least ``FeatureVersion/searchCompatibility``.
     let followsRedis: Bool
     /// To Redis, `AND` is no operator but a stop word, which it drops unless the index has a list without it.
     private let dropsAnd: Bool
@@ -20,11 +20,11 @@ struct QueryParser {
 
     init(
         _ text: [UInt8], for definition: IndexDefinition, dialect: Int, parameters: QueryParameters,
-        level: UInt16, distance: @escaping Coordinates.Distance
+        featureVersion: UInt16, distance: @escaping Coordinates.Distance
     ) {
         (self.text, self.definition, self.dialect) = (text, definition, dialect)
         (self.parameters, self.distance) = (parameters, distance)
-        followsRedis = level >= ApplyLevel.searchCompatibility
+        followsRedis = featureVersion >= FeatureVersion.searchCompatibility
         dropsAnd = definition.stopWords?.contains(where: Self.isAnd) ?? true
     }
 

@@ -27,8 +27,8 @@ package struct SearchRequest: Sendable {
     /// Whether the reply has RESP2's shape in either protocol.
     package private(set) var isRESP2 = false
     /// Whether a member that is null is returned as nil, instead of being omitted.
-    package var returnsNulls: Bool { level >= ApplyLevel.searchCompatibility }
-    private let level: UInt16
+    package var returnsNulls: Bool { featureVersion >= FeatureVersion.searchCompatibility }
+    private let featureVersion: UInt16
     private var unknownOrder: SearchError?
 
     /// The most bytes that parameters can add to the query. `words` are the arguments from the query on.
@@ -42,16 +42,16 @@ package struct SearchRequest: Sendable {
     /// - Parameters:
     ///   - words: The arguments, from the query on.
     ///   - definition: The index's.
-    ///   - level: The shard's apply level.
+    ///   - featureVersion: The shard's feature version.
     ///   - distance: For the conditions on `GEO` fields.
     /// - Throws: What is wrong with the arguments, or which missing feature they need.
     package init(
-        words: [[UInt8]], for definition: IndexDefinition, level: UInt16,
+        words: [[UInt8]], for definition: IndexDefinition, featureVersion: UInt16,
         distance: @escaping Coordinates.Distance
     )
         throws(SearchError)
     {
-        self.level = level
+        self.featureVersion = featureVersion
         var reader = WordReader(words)
         let text = try reader.word(of: "the query")
         var parameters: [QueryParameters.Pair] = []
@@ -64,7 +64,7 @@ package struct SearchRequest: Sendable {
             switch option {
             case "NOCONTENT": hasContent = false
             case "RESP2": isRESP2 = true
-            case "RETURN" where level >= ApplyLevel.searchCompatibility:
+            case "RETURN" where featureVersion >= FeatureVersion.searchCompatibility:
                 columnLists.append(try reader.list(of: option))
             case "RETURN": try readColumns(try reader.list(of: option), definition)
             case "SORTBY": try readOrder(&reader, definition)
@@ -99,14 +99,15 @@ package struct SearchRequest: Sendable {
             }
         }
         // The cheapest checks come first.
-        let prechecks = level >= ApplyLevel.searchCompatibility
+        let prechecks = featureVersion >= FeatureVersion.searchCompatibility
         if prechecks { try QueryPrecheck.checkStructure(of: text.span, dialect: dialect) }
         for list in columnLists { try Self.precheck(columns: list, definition) }
         let named = try QueryParameters(parameters)
         if prechecks { try QueryPrecheck.checkSize(of: text.span, with: named) }
         for list in columnLists { try readColumns(list, definition) }
         var parser = QueryParser(
-            text, for: definition, dialect: dialect, parameters: named, level: level,
+            text, for: definition, dialect: dialect, parameters: named,
+            featureVersion: featureVersion,
             distance: distance)
         let condition = try parser.query()
         // Sorting waits until the limits have been checked.
@@ -170,7 +171,8 @@ package struct SearchRequest: Sendable {
             let field = definition.field(named: name).map { definition.fields[$0] }
             var path = field?.path
             if definition.isJSON, path == nil, name.first == UInt8(ascii: "$") {
-                do { path = try JSONPath(parsing: name.span, level: level) } catch {
+                do { path = try JSONPath(parsing: name.span, featureVersion: featureVersion) } catch
+                {
                     throw SearchError(error)
                 }
             }

@@ -3,7 +3,7 @@ import Primitives
 /// What a name stands for in `FT.*` commands. Indexes and aliases share one namespace.
 ///
 /// Stored as a kind byte and words, each behind its 32-bit length: the arguments of `FT.CREATE`, or the alias and its index.
-/// Kind 1 is an index, 2 an alias, and 3 an index whose paths need ``ApplyLevel/pathFilters``. The kind selects the level at which
+/// Kind 1 is an index, 2 an alias, and 3 an index whose paths need ``FeatureVersion/pathFilters``. The kind selects the feature version at which
 /// the words are parsed, so an upgrade never changes what an index contains.
 package enum CatalogEntry: Sendable {
     case index(IndexDefinition)
@@ -20,15 +20,15 @@ package enum CatalogEntry: Sendable {
         let (kind, words): (UInt8, [[UInt8]]) =
             switch self {
             case .index(let definition):
-                (definition.minimumLevel > ApplyLevel.search ? 3 : 1, definition.words)
+                (definition.minimumFeatureVersion > FeatureVersion.search ? 3 : 1, definition.words)
             case .alias(let name, let index): (2, [name, index])
             }
         return [kind] + [UInt8](sizedWords: words)
     }
 
-    /// The apply level that a stored entry needs.
-    package static func minimumLevel(of bytes: Span<UInt8>) -> UInt16 {
-        !bytes.isEmpty && bytes[0] == 3 ? ApplyLevel.pathFilters : ApplyLevel.search
+    /// The feature version that a stored entry needs.
+    package static func minimumFeatureVersion(of bytes: Span<UInt8>) -> UInt16 {
+        !bytes.isEmpty && bytes[0] == 3 ? FeatureVersion.pathFilters : FeatureVersion.search
     }
 
     /// `nil` unless the bytes are those of an entry.
@@ -37,10 +37,10 @@ package enum CatalogEntry: Sendable {
             return nil
         }
         guard let words = [UInt8](copying: bytes.extracting(1...)).sizedWords else { return nil }
-        let level = Self.minimumLevel(of: bytes)
+        let featureVersion = Self.minimumFeatureVersion(of: bytes)
         if bytes[0] == 1 || bytes[0] == 3,
-            let definition = try? IndexDefinition(words: words, level: level),
-            definition.minimumLevel == level
+            let definition = try? IndexDefinition(words: words, featureVersion: featureVersion),
+            definition.minimumFeatureVersion == featureVersion
         {
             self = .index(definition)
         } else if bytes[0] == 2, words.count == 2 {

@@ -17,13 +17,13 @@ package final class IndexDefinition: Sendable {
 
     package var name: [UInt8] { words[0] }
 
-    /// The lowest apply level at which the words have this meaning.
-    package var minimumLevel: UInt16 {
-        fields.reduce(ApplyLevel.search) { max($0, $1.path?.minimumLevel ?? 0) }
+    /// The lowest feature version at which the words have this meaning.
+    package var minimumFeatureVersion: UInt16 {
+        fields.reduce(FeatureVersion.search) { max($0, $1.path?.minimumFeatureVersion ?? 0) }
     }
 
     /// Parses the arguments of `FT.CREATE`. Stored definitions pass through here too, so it must never become stricter.
-    package init(words: [[UInt8]], level: UInt16) throws(SearchError) {
+    package init(words: [[UInt8]], featureVersion: UInt16) throws(SearchError) {
         guard words.reduce(0, { $0 + $1.count + 4 }) <= SearchLimits.definitionByteCount else {
             throw SearchError(
                 "the definition exceeds \(SearchLimits.definitionByteCount >> 10) KiB")
@@ -59,7 +59,7 @@ package final class IndexDefinition: Sendable {
         guard prefixes.count <= SearchLimits.prefixCount else {
             throw SearchError("an index may have \(SearchLimits.prefixCount) prefixes")
         }
-        fields = try Self.fields(reading: &reader, isJSON: isJSON, level: level)
+        fields = try Self.fields(reading: &reader, isJSON: isJSON, featureVersion: featureVersion)
         self.stopWords = stopWords
         self.prefixes = prefixes.isEmpty ? [[]] : prefixes
         (self.words, self.isJSON, self.textOptions, self.score) = (
@@ -68,7 +68,8 @@ package final class IndexDefinition: Sendable {
     }
 
     /// The definition after `FT.ALTER`, whose arguments after the index's name are `words`.
-    package func altered(by words: [[UInt8]], level: UInt16) throws(SearchError) -> IndexDefinition
+    package func altered(by words: [[UInt8]], featureVersion: UInt16) throws(SearchError)
+        -> IndexDefinition
     {
         var reader = WordReader(words)
         let start = reader.take("SKIPINITIALSCAN") ? 3 : 2
@@ -76,8 +77,10 @@ package final class IndexDefinition: Sendable {
             throw SearchError("FT.ALTER needs SCHEMA ADD")
         }
         // The words must be fields by themselves, not options of the present last field.
-        let added = try Self.fields(reading: &reader, isJSON: isJSON, level: level)
-        let altered = try IndexDefinition(words: self.words + words[start...], level: level)
+        let added = try Self.fields(
+            reading: &reader, isJSON: isJSON, featureVersion: featureVersion)
+        let altered = try IndexDefinition(
+            words: self.words + words[start...], featureVersion: featureVersion)
         guard altered.fields.dropFirst(fields.count).map(\.name) == added.map(\.name) else {
             throw SearchError("field '\(added[0].identifier.excerpt)' is named like an option")
         }
@@ -91,11 +94,14 @@ package final class IndexDefinition: Sendable {
         "an index may have \(SearchLimits.fieldCount) fields")
 
     /// Checks the limits before any path is parsed, by reading the fields as those of a hash.
-    private static func precheck(fieldsOf words: WordReader, level: UInt16) throws(SearchError) {
+    private static func precheck(fieldsOf words: WordReader, featureVersion: UInt16)
+        throws(SearchError)
+    {
         var (reader, count) = (words, 0)
         while !reader.isAtEnd {
             guard count < SearchLimits.fieldCount else { throw tooManyFields }
-            let field = try IndexField(reading: &reader, isJSON: false, level: level)
+            let field = try IndexField(
+                reading: &reader, isJSON: false, featureVersion: featureVersion)
             let path = field.identifier
             do { try JSONPath.precheck(path.span) } catch {
                 throw SearchError("field '\(field.name.excerpt)': \(error.message)")
@@ -104,15 +110,20 @@ package final class IndexDefinition: Sendable {
         }
     }
 
-    private static func fields(reading reader: inout WordReader, isJSON: Bool, level: UInt16)
+    private static func fields(
+        reading reader: inout WordReader, isJSON: Bool, featureVersion: UInt16
+    )
         throws(SearchError)
         -> [IndexField]
     {
-        if isJSON, level >= ApplyLevel.pathFilters { try precheck(fieldsOf: reader, level: level) }
+        if isJSON, featureVersion >= FeatureVersion.pathFilters {
+            try precheck(fieldsOf: reader, featureVersion: featureVersion)
+        }
         var fields: [IndexField] = []
         repeat {
             guard fields.count < SearchLimits.fieldCount else { throw tooManyFields }
-            let field = try IndexField(reading: &reader, isJSON: isJSON, level: level)
+            let field = try IndexField(
+                reading: &reader, isJSON: isJSON, featureVersion: featureVersion)
             guard !fields.contains(where: { $0.name == field.name }) else {
                 throw SearchError("Duplicate field in schema - \(field.name.excerpt)")
             }

@@ -50,7 +50,8 @@ package struct IndexField: Sendable {
         kind == .tag || kind == .numeric || kind == .geo || keepsSortText || has(.indexesMissing)
     }
 
-    init(reading reader: inout WordReader, isJSON: Bool, level: UInt16) throws(SearchError) {
+    init(reading reader: inout WordReader, isJSON: Bool, featureVersion: UInt16) throws(SearchError)
+    {
         let identifier = try reader.word(of: "SCHEMA")
         let name = reader.take("AS") ? try reader.word(of: "AS") : identifier
         guard let kind = Kind(rawValue: reader.keyword) else {
@@ -60,7 +61,9 @@ package struct IndexField: Sendable {
         }
         _ = reader.take(kind.rawValue)
         do throws(JSONError) {
-            path = isJSON ? try JSONPath(parsing: identifier.span, level: level) : nil
+            path =
+                isJSON
+                ? try JSONPath(parsing: identifier.span, featureVersion: featureVersion) : nil
         } catch {
             throw SearchError("field '\(name.excerpt)': \(error.message)")
         }

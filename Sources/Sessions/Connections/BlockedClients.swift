@@ -4,7 +4,7 @@ import Primitives
 import ShardState
 
 /// Schedules the timeouts of an event loop's blocked requests, and the retries of its blocked reads. The requests themselves
-/// are in each shard's ``WaiterQueue``s.
+/// are in each shard's ``BlockedClientQueue``s.
 ///
 /// Invariants: a line has at most one pending wakeup. Only writes have a grace period, since only they end by a log entry.
 package struct BlockedClients: ~Copyable {
@@ -118,7 +118,7 @@ package struct ReadWakeup {
     package func isDue(at present: Int64) -> Bool { pausedUntil ?? 0 <= present }
 
     /// The next read to retry; `nil` ends this turn. A repeat starts only after the last read, so that none starves.
-    package mutating func next(in queue: borrowing WaiterQueue) -> UInt64? {
+    package mutating func next(in queue: borrowing BlockedClientQueue) -> UInt64? {
         guard budget > 0, !isFinished else { return nil }
         (budget, pausedUntil) = (budget - 1, nil)
         let number = queue.next(in: line, after: last)

@@ -135,7 +135,7 @@ extension Connections {
     private mutating func sendToOrigin(
         _ sequence: UInt64, of index: SessionIndex, into outbox: inout Outbox
     ) {
-        guard case .channel(let address) = sessions[index].origin else {
+        guard case .flow(let address) = sessions[index].origin else {
             preconditionFailure("a remote session has no channel")
         }
         sessions[index].unloggedReplies.note(writer.buffer, sequence: sequence)

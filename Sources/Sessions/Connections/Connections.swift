@@ -486,7 +486,7 @@ package struct Connections: ~Copyable {
         guard probesReplies else { return [] }
         var groups: [GroupID] = []
         for index in suspended where sessions[index].waitReason == .replyMemory {
-            guard case .channel(let address) = sessions[index].origin else { continue }
+            guard case .flow(let address) = sessions[index].origin else { continue }
             if !groups.contains(address.key.group) { groups.append(address.key.group) }
         }
         return groups

@@ -11,7 +11,7 @@ package enum SessionOrigin: Equatable, Sendable {
     /// A client's connection on this loop.
     case client(ListenerKind, remote: Address)
     /// What a client of another loop or node asks of one shard that lives here.
-    case channel(ChannelAddress)
+    case flow(FlowAddress)
     /// The subrequests of a standalone client's command.
     case split
 }
@@ -43,7 +43,7 @@ package enum WaitReason: Equatable, Sendable {
     case busy(GroupID)
     /// A write waits until there is memory for it.
     case memory
-    /// A long reply to the channel is on its way to its client's node.
+    /// A long reply to the flow is on its way to its client's node.
     case longReply
     /// A read's large reply doesn't fit into the ``ClientBudget``, here or at its client's node.
     case replyMemory
@@ -197,7 +197,7 @@ package struct Session: ~Copyable, Sendable {
     package var publishedEnd: UInt64 = 0
     /// Whether a `PUBLISH` is unanswered, which the messages of a script or transaction could overtake.
     package var isPublishing: Bool { @inline(__always) get { publishedEnd > replies.head } }
-    /// Of a channel: ``AttemptPin/attempt``, or 0 if its requests get no tags.
+    /// Of a flow: ``AttemptPin/attempt``, or 0 if its requests get no tags.
     package var pinnedAttempt: UInt64 = 0
     package var unloggedReplies = UnloggedReplies()
 
@@ -218,7 +218,7 @@ package struct Session: ~Copyable, Sendable {
             isStandaloneClient = listener.isStandalone
             usesForwarding = isStandaloneClient || loopCount > 1
             client = ClientState(connectedAt: now, lastActiveAt: now, stalledSince: now)
-        case .channel:
+        case .flow:
             isRemote = true
             isStandaloneClient = false
             usesForwarding = false
@@ -266,11 +266,11 @@ package struct Session: ~Copyable, Sendable {
     }
 
     /// What its client may do; `nil`: all. Requests without a socket were checked where they have one.
-    package var rights: Rights? { client?.login.rights }
+    package var permissions: UserPermissions? { client?.login.permissions }
 
     /// Whether a request that was certainly not done is sent again, instead of answered.
     package var isForwarded: Bool {
-        if case .channel = origin { true } else { forwardsToPeers }
+        if case .flow = origin { true } else { forwardsToPeers }
     }
 
     /// Whether every reply has been written.
@@ -327,13 +327,13 @@ package struct Session: ~Copyable, Sendable {
         (usesForwarding, forwardsToPeers) = (true, true)
     }
 
-    /// The channel goes on with the next attempt.
+    /// The flow goes on with the next attempt.
     package mutating func begin(_ attempt: UInt32) {
-        guard case .channel(var address) = origin else {
+        guard case .flow(var address) = origin else {
             preconditionFailure("an attempt of \(origin)")
         }
         address.attempt = attempt
-        origin = .channel(address)
+        origin = .flow(address)
         (pinnedAttempt, unloggedReplies) = (0, UnloggedReplies())
     }
 
@@ -375,14 +375,14 @@ package struct Session: ~Copyable, Sendable {
     /// Whether it is a client, or carries the parts of a client's command, as opposed to the node's own requests.
     package var actsForClient: Bool { hasSocket || subrequests?.locations.isEmpty == false }
 
-    /// Whether the next requests are subrequests, which concern the shard of the session's channel.
+    /// Whether the next requests are subrequests, which concern the shard of the session's flow.
     package mutating func carry(subrequests areSubrequests: Bool) {
         if areSubrequests != carriesSubrequests {
             subrequests = areSubrequests ? Subrequests() : nil
         }
     }
 
-    /// Makes a channel's session that of the client of a forwarded request.
+    /// Makes a flow's session that of the client of a forwarded request.
     package mutating func beginAdmission(of item: ForwardFrame.OrdinaryRequest, isWrite: Bool) {
         carry(subrequests: item.isSubrequest)
         (version, touchesKeys) = (item.version, item.touchesKeys)

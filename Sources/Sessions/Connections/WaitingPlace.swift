@@ -31,7 +31,7 @@ package enum WaitEnding: UInt8, Sendable {
     case nextTurn = 3
 }
 
-extension WaiterQueue {
+extension BlockedClientQueue {
     /// Stores the ticket for a request's reply.
     package mutating func setTicket(_ ticket: ReplyTicket, of number: UInt64) {
         let session =

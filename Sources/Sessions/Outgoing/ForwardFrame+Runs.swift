@@ -39,7 +39,7 @@ package struct RequestRun: ~Copyable {
 extension ForwardFrame {
     /// A `request` or `subrequest` item that doesn't begin an attempt.
     package struct OrdinaryRequest {
-        package let channel: ChannelKey
+        package let flow: FlowKey
         package private(set) var number: ForwardNumber
         package let location: KeyLocation
         package let version: RESPVersion
@@ -89,8 +89,8 @@ extension ForwardFrame {
                 let version = RESPVersion(rawValue: flags & ~(noTouchBit | trackingBit)),
                 let bytes = header.payload(sizedAt: flags & trackingBit == 0 ? 25 : 27)
             else { return nil }
-            (channel, number, self.version, self.bytes) = (
-                header.channel, header.number, version, bytes
+            (flow, number, self.version, self.bytes) = (
+                header.flow, header.number, version, bytes
             )
             location = KeyLocation(slot: slot, database: database)
             isSubrequest = header.kind == Kind.subrequest.rawValue
@@ -101,7 +101,7 @@ extension ForwardFrame {
 
     /// A `reply` item that is not a chunk of a longer reply.
     package struct WholeReply {
-        package let channel: ChannelKey
+        package let flow: FlowKey
         package private(set) var number: ForwardNumber
         /// Where the frame has the reply.
         package private(set) var bytes: Range<Int>
@@ -136,7 +136,7 @@ extension ForwardFrame {
             guard let header = Header(at: offset, of: frame), header.kind == Kind.reply.rawValue,
                 header.load(at: 21) as UInt64 == 0, let bytes = header.payload(sizedAt: 29)
             else { return nil }
-            (channel, number, self.bytes) = (header.channel, header.number, bytes)
+            (flow, number, self.bytes) = (header.flow, header.number, bytes)
         }
     }
 
@@ -183,9 +183,9 @@ extension ForwardFrame {
 
         var kind: UInt8 { @inline(__always) get { load(at: 0) } }
 
-        var channel: ChannelKey {
+        var flow: FlowKey {
             @inline(__always) get {
-                ChannelKey(
+                FlowKey(
                     connection: ConnectionID(index: load(at: 1), generation: load(at: 5)),
                     group: GroupID(load(at: 9) as UInt32))
             }
@@ -209,7 +209,7 @@ extension ForwardFrame {
         }
     }
 
-    /// Encodes the headers of consecutive replies of one channel, whose bytes are written in place.
+    /// Encodes the headers of consecutive replies of one flow, whose bytes are written in place.
     package struct ReplyRunEncoder {
         private var head: Int?
         private var position = 0
@@ -227,10 +227,10 @@ extension ForwardFrame {
                 return items.append(8, of: header)
             }
             (head, position) = (items.count, 0)
-            let (channel, number) = (request.channel, request.number)
-            items.append(5, of: UInt64(Kind.reply.rawValue) | UInt64(channel.connection.index) << 8)
+            let (flow, number) = (request.flow, request.number)
+            items.append(5, of: UInt64(Kind.reply.rawValue) | UInt64(flow.connection.index) << 8)
             items.append(
-                8, of: UInt64(channel.connection.generation) | UInt64(channel.group.rawValue) << 32)
+                8, of: UInt64(flow.connection.generation) | UInt64(flow.group.rawValue) << 32)
             items.append(8, of: UInt64(number.attempt) | UInt64(number.number) << 32)
             items.append(8, of: 0)
             items.append(4, of: 0)
@@ -254,7 +254,7 @@ extension ForwardFrame {
     ) {
         guard
             case .request(
-                let channel, var number, _, let version, .first, let touchesKeys, let tracking) =
+                let flow, var number, _, let version, .first, let touchesKeys, let tracking) =
                 first, number.number > 0
         else { preconditionFailure("a run can't begin with \(first)") }
         let flags = flags(version, touchesKeys: touchesKeys, isTracked: tracking != nil)
@@ -274,7 +274,7 @@ extension ForwardFrame {
                     items.append(littleEndian: header)
                 } else {
                     (head, headIndex) = (items.count, index)
-                    append(.request, channel, to: &items)
+                    append(.request, flow, to: &items)
                     append(number, to: &items)
                     items.append(littleEndian: common | UInt32(slot.rawValue) << 8)
                     if let tracking {

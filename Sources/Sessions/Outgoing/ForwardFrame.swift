@@ -3,9 +3,9 @@ import Primitives
 import RESP
 import ShardState
 
-/// Names a channel: the requests of one standalone client to one shard, which are done in the order in which
+/// Names a flow: the requests of one standalone client to one shard, which are done in the order in which
 /// it sent them.
-package struct ChannelKey: Equatable, Sendable {
+package struct FlowKey: Equatable, Sendable {
     /// Its id on its own loop.
     package var connection: ConnectionID
     package var group: GroupID
@@ -16,7 +16,7 @@ package struct ChannelKey: Equatable, Sendable {
     }
 }
 
-/// The number of a request within its channel.
+/// The number of a request within its flow.
 package struct ForwardNumber: Equatable, Sendable {
     package var attempt: UInt32
     package var number: UInt32
@@ -37,7 +37,7 @@ package struct ForwardNumber: Equatable, Sendable {
 
 /// Requests of standalone clients on their way to the leader of a shard, and its replies.
 ///
-/// What one client asks of one shard is a *channel*. While one node leads the shard, it gets the requests in one
+/// What one client asks of one shard is a *flow*. While one node leads the shard, it gets the requests in one
 /// *attempt*, numbered from 0. All that follows a request that is missing or refused is refused.
 ///
 /// A frame is `UInt16` loop · `UInt64` incarnation · items: the loop is the connections' own, the
@@ -46,7 +46,7 @@ package struct ForwardNumber: Equatable, Sendable {
 ///
 /// ```
 /// 1 request  UInt32 attempt · UInt32 number · UInt8 database · UInt16 slot · UInt8 RESP version, plus 128 after
-///            `CLIENT NO-TOUCH ON` (from apply level 6 on) · UInt32 byte count · the request as the client sent it
+///            `CLIENT NO-TOUCH ON` (from feature version 6 on) · UInt32 byte count · the request as the client sent it
 /// 2 closed   nothing: the connection is gone; the group is 0
 /// 3 reply    UInt32 attempt · UInt32 number · UInt32 bytes of it before (``position(_:)``) · UInt32 bytes of it after, or
 ///            the largest number · UInt32 byte count · bytes
@@ -63,29 +63,30 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 10 part    UInt32 byte count · the next part of a request (``RequestInParts``), which comes as 1, 5 or 8 without any
 ///            bytes when this was the last
 /// 11 replica  as 1: another loop of the node is to do it with its replica, be that the leader or not
-/// 12 wishes  UInt32 attempt · UInt64 offset · UInt32 byte count · bytes: a ``FeedChunk`` for a leader; the connection is 0
+/// 12 interests  UInt32 attempt · UInt64 offset · UInt32 byte count · bytes: a ``FeedChunk`` for a leader; the connection is 0
 /// 13 news    the same from a leader
-/// 14 keepalive  UInt8 1 in the first frame of a link, else 0; connection and group are 0 (from apply level 10 on)
-/// 15 busy    nothing: the shard's replies are late since a worker thread has its state (from apply level 11 on)
-/// 16 shadow  as 1, with the number of an earlier read: it is to be logged, and gets no reply (this and the rest from level 12 on)
+/// 14 keepalive  UInt8 1 in the first frame of a link, else 0; connection and group are 0 (from feature version 10 on)
+/// 15 busy    nothing: the shard's replies are late since a worker thread has its state (from feature version 11 on)
+/// 16 shadow  as 1, with the number of an earlier read: it is to be logged, and gets no reply (this and the rest from feature version 12 on)
 /// 17 settle  UInt32 byte count · ``SettleQuery``
 /// 18 verdict  UInt32 byte count · ``Verdict``
 /// 19 position  UInt32 byte count · UInt64 the shard's applied index; the connection is 0
 /// 20 receipt  UInt32 byte count · ``ReceiptPart``
-/// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from level 15 on)
-/// 23 numbered stream  UInt8 database · the rest as 9 (from apply level 15 on). Without a key: `FLUSHDB` must go to all shards
-/// 24 batch   UInt32 byte count · ``ReadBatch`` (from level 15 on)
+/// 22 detour  as 4, and those of database 0 are to go to its home shard at once (from feature version 15 on)
+/// 23 numbered stream  UInt8 database · the rest as 9 (from feature version 15 on). Without a key: `FLUSHDB` must go to all shards
+/// 24 batch   UInt32 byte count · ``ReadBatch`` (from feature version 15 on)
 /// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply``
-/// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from level 16 on)
+/// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from feature version 16 on)
 /// ```
 ///
-/// From level 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
+/// From feature version 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
 /// · `UInt8` its position in the run · `UInt16` the distance back to the head · `UInt32` byte count · bytes. Only such a request gets such a reply.
 ///
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
 /// in request 0 `UInt64` attempt · `UInt64` term.
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `wishes`, `keepalive`, `settle` and `hold` go to a leader, the others come from one.
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `interests`, `keepalive`, `settle` and `hold` go to a
+/// leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
     /// In the byte of a request's RESP version: the request is no use of its keys.
@@ -104,7 +105,7 @@ package enum ForwardFrame {
         case sharded = 9
         case part = 10
         case replica = 11
-        case wishes = 12
+        case interests = 12
         case news = 13
         case keepalive = 14
         case busy = 15
@@ -133,19 +134,19 @@ package enum ForwardFrame {
     }
 
     package static func append(
-        request: Span<UInt8>, at target: KeyLocation, version: RESPVersion, of channel: ChannelKey,
+        request: Span<UInt8>, at target: KeyLocation, version: RESPVersion, of flow: FlowKey,
         _ number: ForwardNumber, _ occasion: ForwardOccasion, touchesKeys: Bool = true,
         tracking: AttemptTracking? = nil,
         to bytes: inout [UInt8]
     ) {
         bytes.append(addingCapacity: requestHeaderByteCount + request.count) { item in
             switch occasion {
-            case .first: append(.request, channel, to: &item)
-            case .subrequest: append(.subrequest, channel, to: &item)
-            case .replica: append(.replica, channel, to: &item)
-            case .shadow: append(.shadow, channel, to: &item)
+            case .first: append(.request, flow, to: &item)
+            case .subrequest: append(.subrequest, flow, to: &item)
+            case .replica: append(.replica, flow, to: &item)
+            case .shadow: append(.shadow, flow, to: &item)
             case .again(let wait):
-                append(.again, channel, to: &item)
+                append(.again, flow, to: &item)
                 item.append(littleEndian: wait)
             }
             append(number, to: &item)
@@ -171,15 +172,15 @@ package enum ForwardFrame {
     static let replyHeaderByteCount = 33
 
     package static func append(closed connection: ConnectionID, to bytes: inout [UInt8]) {
-        append(.closed, ChannelKey(connection: connection, group: .directory), to: &bytes)
+        append(.closed, FlowKey(connection: connection, group: .metadata), to: &bytes)
     }
 
     package static func append(
-        chunk: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber, _ channel: ChannelKey,
+        chunk: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber, _ flow: FlowKey,
         to bytes: inout [UInt8]
     ) {
         bytes.append(addingCapacity: replyHeaderByteCount + chunk.count) { item in
-            append(.reply, channel, to: &item)
+            append(.reply, flow, to: &item)
             append(number, to: &item)
             item.append(littleEndian: position(chunk.lowerBound))
             item.append(littleEndian: UInt32(clamping: reply.count - chunk.upperBound))
@@ -191,11 +192,11 @@ package enum ForwardFrame {
     /// Appends a reply that needs only one chunk.
     @inline(__always)
     static func append(
-        whole reply: Span<UInt8>, _ number: ForwardNumber, _ channel: ChannelKey,
+        whole reply: Span<UInt8>, _ number: ForwardNumber, _ flow: FlowKey,
         to bytes: inout [UInt8]
     ) {
         bytes.append(addingCapacity: replyHeaderByteCount + reply.count) { item in
-            append(.reply, channel, to: &item)
+            append(.reply, flow, to: &item)
             append(number, to: &item)
             item.append(littleEndian: UInt64(0))
             item.append(littleEndian: UInt32(reply.count))
@@ -209,35 +210,35 @@ package enum ForwardFrame {
     }
 
     package static func append(
-        unblock ending: WaitEnding, _ channel: ChannelKey, to bytes: inout [UInt8]
+        unblock ending: WaitEnding, _ flow: FlowKey, to bytes: inout [UInt8]
     ) {
-        append(.unblock, channel, to: &bytes)
+        append(.unblock, flow, to: &bytes)
         bytes.append(ending.rawValue)
     }
 
     package static func append(
-        waiting request: [UInt8], as waiter: UInt64, _ number: ForwardNumber,
-        _ channel: ChannelKey, to bytes: inout [UInt8]
+        waiting request: [UInt8], as blockedClient: UInt64, _ number: ForwardNumber,
+        _ flow: FlowKey, to bytes: inout [UInt8]
     ) {
-        append(.waits, channel, to: &bytes)
+        append(.waits, flow, to: &bytes)
         append(number, to: &bytes)
-        bytes.append(littleEndian: waiter)
+        bytes.append(littleEndian: blockedClient)
         bytes.append(sized: request)
     }
 
     package static func append(
-        refusalFrom number: ForwardNumber, isDetour: Bool = false, of channel: ChannelKey,
+        refusalFrom number: ForwardNumber, isDetour: Bool = false, of flow: FlowKey,
         to bytes: inout [UInt8]
     ) {
-        append(isDetour ? .detour : .refusal, channel, to: &bytes)
+        append(isDetour ? .detour : .refusal, flow, to: &bytes)
         append(number, to: &bytes)
     }
 
     package static func append(
-        sharding: [UInt8], of key: Span<UInt8>, in database: DatabaseID, _ channel: ChannelKey,
+        sharding: [UInt8], of key: Span<UInt8>, in database: DatabaseID, _ flow: FlowKey,
         to bytes: inout [UInt8]
     ) {
-        append(database.isSharded ? .sharded : .numberedStream, channel, to: &bytes)
+        append(database.isSharded ? .sharded : .numberedStream, flow, to: &bytes)
         if !database.isSharded { bytes.append(database.rawValue) }
         bytes.append(littleEndian: UInt32(key.count))
         bytes.append(copying: key)
@@ -245,17 +246,17 @@ package enum ForwardFrame {
     }
 
     package static func append(
-        part: Range<Int>, of request: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
+        part: Range<Int>, of request: Span<UInt8>, _ flow: FlowKey, to bytes: inout [UInt8]
     ) {
-        append(.part, channel, to: &bytes)
+        append(.part, flow, to: &bytes)
         bytes.append(littleEndian: UInt32(RequestInParts.partHeaderByteCount + part.count))
         RequestInParts.append(part, of: request, to: &bytes)
     }
 
-    /// `kind` is `wishes` or `news`.
+    /// `kind` is `interests` or `news`.
     package static func append(_ kind: Kind, _ chunk: FeedChunk, to bytes: inout [UInt8]) {
         let nobody = ConnectionID(index: 0, generation: 0)
-        append(kind, ChannelKey(connection: nobody, group: chunk.group), to: &bytes)
+        append(kind, FlowKey(connection: nobody, group: chunk.group), to: &bytes)
         bytes.append(littleEndian: chunk.attempt)
         bytes.append(littleEndian: chunk.offset)
         bytes.append(sized: chunk.bytes)
@@ -263,51 +264,51 @@ package enum ForwardFrame {
 
     package static func appendKeepalive(isNewLink: Bool, to bytes: inout [UInt8]) {
         let nobody = ConnectionID(index: 0, generation: 0)
-        append(.keepalive, ChannelKey(connection: nobody, group: .directory), to: &bytes)
+        append(.keepalive, FlowKey(connection: nobody, group: .metadata), to: &bytes)
         bytes.append(isNewLink ? 1 : 0)
     }
 
     package static func append(hold isHeld: Bool, to bytes: inout [UInt8]) {
         let nobody = ConnectionID(index: 0, generation: 0)
-        append(.hold, ChannelKey(connection: nobody, group: .directory), to: &bytes)
+        append(.hold, FlowKey(connection: nobody, group: .metadata), to: &bytes)
         bytes.append(isHeld ? 1 : 0)
     }
 
-    package static func append(busy channel: ChannelKey, to bytes: inout [UInt8]) {
-        append(.busy, channel, to: &bytes)
+    package static func append(busy flow: FlowKey, to bytes: inout [UInt8]) {
+        append(.busy, flow, to: &bytes)
     }
 
     /// `kind` is `settle`, `verdict`, `receipt`, `position`, `batch` or `batchReply`.
     package static func append(
-        _ kind: Kind, body: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
+        _ kind: Kind, body: Span<UInt8>, _ flow: FlowKey, to bytes: inout [UInt8]
     ) {
-        append(kind, channel, to: &bytes)
+        append(kind, flow, to: &bytes)
         bytes.append(littleEndian: UInt32(body.count))
         bytes.append(copying: body)
     }
 
     /// Hands on a part as it has come.
     package static func append(
-        part: Span<UInt8>, _ channel: ChannelKey, to bytes: inout [UInt8]
+        part: Span<UInt8>, _ flow: FlowKey, to bytes: inout [UInt8]
     ) {
-        append(.part, channel, to: &bytes)
+        append(.part, flow, to: &bytes)
         bytes.append(littleEndian: UInt32(part.count))
         bytes.append(copying: part)
     }
 
-    private static func append(_ kind: Kind, _ channel: ChannelKey, to bytes: inout [UInt8]) {
-        bytes.append(addingCapacity: 13) { append(kind, channel, to: &$0) }
+    private static func append(_ kind: Kind, _ flow: FlowKey, to bytes: inout [UInt8]) {
+        bytes.append(addingCapacity: 13) { append(kind, flow, to: &$0) }
     }
 
     @inline(__always)
     static func append(
-        _ kind: Kind, _ channel: ChannelKey, to item: inout OutputSpan<UInt8>
+        _ kind: Kind, _ flow: FlowKey, to item: inout OutputSpan<UInt8>
     ) {
         item.append(kind.rawValue)
         item.append(
-            littleEndian: UInt64(channel.connection.index) | UInt64(channel.connection.generation)
+            littleEndian: UInt64(flow.connection.index) | UInt64(flow.connection.generation)
                 << 32)
-        item.append(littleEndian: channel.group.rawValue)
+        item.append(littleEndian: flow.group.rawValue)
     }
 
     private static func append(_ number: ForwardNumber, to bytes: inout [UInt8]) {
@@ -329,26 +330,26 @@ package struct ForwardReader {
 
     package enum Item {
         case request(
-            ChannelKey, ForwardNumber, KeyLocation, RESPVersion, ForwardOccasion, touchesKeys: Bool,
+            FlowKey, ForwardNumber, KeyLocation, RESPVersion, ForwardOccasion, touchesKeys: Bool,
             AttemptTracking?, bytes: Range<Int>)
         case closed(ConnectionID)
-        case reply(ChannelKey, ForwardNumber, before: UInt32, after: Int, bytes: Range<Int>)
-        case refusal(ChannelKey, from: ForwardNumber)
-        case detour(ChannelKey, from: ForwardNumber)
-        case waits(ChannelKey, ForwardNumber, waiter: UInt64, request: Range<Int>)
-        case unblock(ChannelKey, ending: UInt8)
-        case sharded(ChannelKey, DatabaseID, key: Range<Int>, sharding: Range<Int>)
-        case part(ChannelKey, bytes: Range<Int>)
-        case wishes(ChunkPlace)
+        case reply(FlowKey, ForwardNumber, before: UInt32, after: Int, bytes: Range<Int>)
+        case refusal(FlowKey, from: ForwardNumber)
+        case detour(FlowKey, from: ForwardNumber)
+        case waits(FlowKey, ForwardNumber, blockedClient: UInt64, request: Range<Int>)
+        case unblock(FlowKey, ending: UInt8)
+        case sharded(FlowKey, DatabaseID, key: Range<Int>, sharding: Range<Int>)
+        case part(FlowKey, bytes: Range<Int>)
+        case interests(ChunkPlace)
         case news(ChunkPlace)
         case keepalive(isNewLink: Bool)
         case hold(Bool)
         case busy(GroupID)
-        case settle(ChannelKey, bytes: Range<Int>)
-        case verdict(ChannelKey, bytes: Range<Int>)
-        case receipt(ChannelKey, bytes: Range<Int>)
-        case batch(ChannelKey, bytes: Range<Int>)
-        case batchReply(ChannelKey, bytes: Range<Int>)
+        case settle(FlowKey, bytes: Range<Int>)
+        case verdict(FlowKey, bytes: Range<Int>)
+        case receipt(FlowKey, bytes: Range<Int>)
+        case batch(FlowKey, bytes: Range<Int>)
+        case batchReply(FlowKey, bytes: Range<Int>)
         case position(GroupID, bytes: Range<Int>)
     }
 
@@ -386,23 +387,23 @@ package struct ForwardReader {
             throw DecodingFailure(what: "kind of an item", offset: start)
         }
         if kind == .continuation { return try readContinuation(at: start) }
-        let channel = ChannelKey(
+        let flow = FlowKey(
             connection: ConnectionID(
                 index: try reader.read(UInt32.self, "connection"),
                 generation: try reader.read(UInt32.self, "connection")),
             group: GroupID(try reader.read(UInt32.self, "group")))
         switch kind {
         case .continuation: preconditionFailure("a continuation has no channel")
-        case .closed: return .closed(channel.connection)
-        case .busy: return .busy(channel.group)
+        case .closed: return .closed(flow.connection)
+        case .busy: return .busy(flow.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .hold: return .hold(try reader.read(UInt8.self, "hold") != 0)
-        case .settle: return .settle(channel, bytes: try readBytes())
-        case .verdict: return .verdict(channel, bytes: try readBytes())
-        case .receipt: return .receipt(channel, bytes: try readBytes())
-        case .batch: return .batch(channel, bytes: try readBytes())
-        case .batchReply: return .batchReply(channel, bytes: try readBytes())
-        case .position: return .position(channel.group, bytes: try readBytes())
+        case .settle: return .settle(flow, bytes: try readBytes())
+        case .verdict: return .verdict(flow, bytes: try readBytes())
+        case .receipt: return .receipt(flow, bytes: try readBytes())
+        case .batch: return .batch(flow, bytes: try readBytes())
+        case .batchReply: return .batchReply(flow, bytes: try readBytes())
+        case .position: return .position(flow.group, bytes: try readBytes())
         case .request, .subrequest, .again, .replica, .shadow:
             let occasion: ForwardOccasion =
                 switch kind {
@@ -428,35 +429,35 @@ package struct ForwardReader {
                     pin: number.number == 0 ? try AttemptPin(reading: &reader) : nil)
             }
             return .request(
-                channel, number, target, version, occasion,
+                flow, number, target, version, occasion,
                 touchesKeys: byte & ForwardFrame.noTouchBit == 0, tracking, bytes: try readBytes())
         case .reply:
             let number = try readNumber()
             let before = try reader.read(UInt32.self, "bytes before")
             let after = Int(try reader.read(UInt32.self, "bytes after"))
-            return .reply(channel, number, before: before, after: after, bytes: try readBytes())
-        case .refusal: return .refusal(channel, from: try readNumber())
-        case .detour: return .detour(channel, from: try readNumber())
+            return .reply(flow, number, before: before, after: after, bytes: try readBytes())
+        case .refusal: return .refusal(flow, from: try readNumber())
+        case .detour: return .detour(flow, from: try readNumber())
         case .waits:
             return .waits(
-                channel, try readNumber(),
-                waiter: try reader.read(UInt64.self, "number of a waiter"),
+                flow, try readNumber(),
+                blockedClient: try reader.read(UInt64.self, "number of a waiter"),
                 request: try readBytes())
-        case .unblock: return .unblock(channel, ending: try reader.read(UInt8.self, "ending"))
+        case .unblock: return .unblock(flow, ending: try reader.read(UInt8.self, "ending"))
         case .sharded:
-            return .sharded(channel, .sharded, key: try readBytes(), sharding: try readBytes())
+            return .sharded(flow, .sharded, key: try readBytes(), sharding: try readBytes())
         case .numberedStream:
             guard let database = DatabaseID(rawValue: try reader.read(UInt8.self, "database")),
                 !database.isSharded
             else { throw DecodingFailure(what: "database", offset: reader.offset - 1) }
-            return .sharded(channel, database, key: try readBytes(), sharding: try readBytes())
-        case .part: return .part(channel, bytes: try readBytes())
-        case .wishes, .news:
+            return .sharded(flow, database, key: try readBytes(), sharding: try readBytes())
+        case .part: return .part(flow, bytes: try readBytes())
+        case .interests, .news:
             let chunk = ChunkPlace(
-                group: channel.group, attempt: try reader.read(UInt32.self, "attempt"),
+                group: flow.group, attempt: try reader.read(UInt32.self, "attempt"),
                 offset: try reader.read(UInt64.self, "offset"),
                 bytes: try readBytes())
-            return kind == .wishes ? .wishes(chunk) : .news(chunk)
+            return kind == .interests ? .interests(chunk) : .news(chunk)
         }
     }
 
@@ -464,7 +465,7 @@ package struct ForwardReader {
         if let item = ForwardFrame.OrdinaryRequest(at: start, of: frame.span) {
             try skip(to: item.bytes.upperBound)
             return .request(
-                item.channel, item.number, item.location, item.version,
+                item.flow, item.number, item.location, item.version,
                 item.isSubrequest ? .subrequest : .first, touchesKeys: item.touchesKeys,
                 item.unanswered.map { AttemptTracking(unanswered: $0) }, bytes: item.bytes)
         }
@@ -472,7 +473,7 @@ package struct ForwardReader {
             throw DecodingFailure(what: "continuation of a run", offset: start)
         }
         try skip(to: item.bytes.upperBound)
-        return .reply(item.channel, item.number, before: 0, after: 0, bytes: item.bytes)
+        return .reply(item.flow, item.number, before: 0, after: 0, bytes: item.bytes)
     }
 
     private mutating func readNumber() throws(DecodingFailure) -> ForwardNumber {
@@ -512,7 +513,7 @@ package enum ForwardOccasion: Equatable, Sendable {
 
 /// What a request of a pinned attempt carries in addition.
 package struct AttemptTracking: Equatable, Sendable {
-    /// At most so many earlier requests of the channel are unanswered.
+    /// At most so many earlier requests of the flow are unanswered.
     package var unanswered: UInt16
     /// In request 0, and only there.
     package var pin: AttemptPin?
@@ -526,40 +527,40 @@ package struct AttemptTracking: Equatable, Sendable {
 /// What a loop sends to the leader of a shard for one of its standalone clients.
 package enum ForwardItem {
     case request(
-        of: ChannelKey, ForwardNumber, at: KeyLocation, version: RESPVersion, ForwardOccasion,
+        of: FlowKey, ForwardNumber, at: KeyLocation, version: RESPVersion, ForwardOccasion,
         touchesKeys: Bool, AttemptTracking?)
     /// A ``SettleQuery`` takes the place of the request.
-    case settle(ChannelKey)
+    case settle(FlowKey)
     /// The connection is gone.
     case closed(ConnectionID)
     /// `CLIENT UNBLOCK`, or a cancellation.
-    case unblock(ChannelKey, WaitEnding)
+    case unblock(FlowKey, WaitEnding)
 
-    /// The channel that it belongs to; that of a connection which is gone has no group.
-    package var channel: ChannelKey {
+    /// The flow that it belongs to; that of a connection which is gone has no group.
+    package var flow: FlowKey {
         switch self {
-        case .request(let channel, _, _, _, _, _, _), .unblock(let channel, _),
-            .settle(let channel):
-            channel
-        case .closed(let connection): ChannelKey(connection: connection, group: .directory)
+        case .request(let flow, _, _, _, _, _, _), .unblock(let flow, _),
+            .settle(let flow):
+            flow
+        case .closed(let connection): FlowKey(connection: connection, group: .metadata)
         }
     }
 
-    package var connection: ConnectionID { channel.connection }
+    package var connection: ConnectionID { flow.connection }
 
     /// Adds the item to a frame, with the bytes of its request.
     package func append(_ request: Span<UInt8>, to bytes: inout [UInt8]) {
         switch self {
         case .request(
-            let channel, let number, let location, let version, let occasion, let touchesKeys,
+            let flow, let number, let location, let version, let occasion, let touchesKeys,
             let tracking):
             ForwardFrame.append(
-                request: request, at: location, version: version, of: channel, number,
+                request: request, at: location, version: version, of: flow, number,
                 occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
-        case .settle(let channel): ForwardFrame.append(.settle, body: request, channel, to: &bytes)
+        case .settle(let flow): ForwardFrame.append(.settle, body: request, flow, to: &bytes)
         case .closed(let connection): ForwardFrame.append(closed: connection, to: &bytes)
-        case .unblock(let channel, let ending):
-            ForwardFrame.append(unblock: ending, channel, to: &bytes)
+        case .unblock(let flow, let ending):
+            ForwardFrame.append(unblock: ending, flow, to: &bytes)
         }
     }
 }

@@ -11,6 +11,6 @@ package enum ForwardTarget: Equatable, Sendable {
     /// Whether it can read a request that is marked as no use of its keys.
     package func knowsNoTouch(_ services: borrowing LoopServices) -> Bool {
         guard case .node(let node) = self else { return true }
-        return services.cluster.knows(ApplyLevel.eviction, node)
+        return services.cluster.knows(FeatureVersion.eviction, node)
     }
 }

@@ -6,25 +6,25 @@ import Primitives
 struct LongItems: Sendable {
     enum Item: Sendable {
         case request(ForwardItem)
-        case reply(ForwardNumber, to: ChannelAddress)
+        case reply(ForwardNumber, to: FlowAddress)
         /// A reply that precedes its verdict.
-        case receipt(attempt: UInt64, number: UInt32, to: ChannelAddress)
+        case receipt(attempt: UInt64, number: UInt32, to: FlowAddress)
         /// It is not split, so it has its bytes here.
-        case verdict([UInt8], to: ChannelAddress)
+        case verdict([UInt8], to: FlowAddress)
 
-        private var settled: ChannelAddress? {
+        private var settled: FlowAddress? {
             switch self {
             case .receipt(_, _, let address), .verdict(_, let address): address
             case .request, .reply: nil
             }
         }
 
-        /// Whether the two must arrive in their order: what one connection asks, the replies to one channel, or its settlement.
+        /// Whether the two must arrive in their order: what one connection asks, the replies to one flow, or its settlement.
         func isInLine(with other: Self) -> Bool {
             switch (self, other) {
             case (.request(let one), .request(let other)): one.connection == other.connection
-            case (.reply(_, let one), .reply(_, let other)): one.isSameChannel(as: other)
-            default: settled.flatMap { other.settled?.isSameChannel(as: $0) } ?? false
+            case (.reply(_, let one), .reply(_, let other)): one.isSameFlow(as: other)
+            default: settled.flatMap { other.settled?.isSameFlow(as: $0) } ?? false
             }
         }
     }
@@ -49,7 +49,7 @@ struct LongItems: Sendable {
 
     var isEmpty: Bool { lines.isEmpty }
 
-    /// The bytes of replies that are waiting, without the channel that has most: one huge reply must not hold up the others.
+    /// The bytes of replies that are waiting, without the flow that has most: one huge reply must not hold up the others.
     var replyBacklog: Int {
         var (sum, largest) = (0, 0)
         for line in lines {
@@ -67,8 +67,8 @@ struct LongItems: Sendable {
         lines.firstIndex { $0[0].item.isInLine(with: item) }
     }
 
-    /// The channel's client is gone.
-    mutating func dropReplies(to address: ChannelAddress) {
+    /// The flow's client is gone.
+    mutating func dropReplies(to address: FlowAddress) {
         let reply = Item.reply(ForwardNumber(sequence: 0), to: address)
         lines.removeAll { $0[0].item.isInLine(with: reply) }
     }

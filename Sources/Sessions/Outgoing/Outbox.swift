@@ -87,7 +87,7 @@ package struct Outbox: Sendable {
             let node = raftMessages.keys[index]
             if datagrams.standIn(for: node, now: now), !firstNodes.contains(node) {
                 for body in RaftDatagrams.pack(raftMessages.values[index]) {
-                    post(.raftDatagram(node, body), to: .home)
+                    post(.raftDatagram(node, body), to: .controlPlane)
                 }
             }
             sendRaftMessages(to: node)
@@ -167,7 +167,7 @@ package struct Outbox: Sendable {
         }
     }
 
-    /// Whether long requests or replies are being sent in parts. Their channels' later items must queue behind them.
+    /// Whether long requests or replies are being sent in parts. Their flows' later items must queue behind them.
     package var hasLongItems: Bool { !longItems.isEmpty }
 
     /// Adds a run of requests, while there are no long items.
@@ -191,16 +191,16 @@ package struct Outbox: Sendable {
     }
 
     /// Adds an encoded ``ReadBatch``.
-    package mutating func send(batch: [UInt8], of channel: ChannelKey, to node: NodeID) {
+    package mutating func send(batch: [UInt8], of flow: FlowKey, to node: NodeID) {
         let place = requests.index(of: node) ?? beginRequests(to: node)
-        ForwardFrame.append(.batch, body: batch.span, channel, to: &requests[valueAt: place])
+        ForwardFrame.append(.batch, body: batch.span, flow, to: &requests[valueAt: place])
         if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
     }
 
-    package mutating func send(batch: [UInt8], of channel: ChannelKey, toLoop loop: Int) {
+    package mutating func send(batch: [UInt8], of flow: FlowKey, toLoop loop: Int) {
         if requestsToLoops[loop] == nil { requestsToLoops[loop] = header }
         ForwardFrame.append(
-            .batch, body: batch.span, channel, to: &requestsToLoops[loop, default: []])
+            .batch, body: batch.span, flow, to: &requestsToLoops[loop, default: []])
     }
 
     /// Tells a node that this loop runs, so that it keeps serving this loop's blocked clients.
@@ -223,7 +223,7 @@ package struct Outbox: Sendable {
             item.append(request.span, to: &requests[node, default: []])
         } else {
             ForwardFrame.append(
-                part: part, of: request.span, item.channel, to: &requests[node, default: []])
+                part: part, of: request.span, item.flow, to: &requests[node, default: []])
             if part.upperBound == request.count {
                 item.append(Span<UInt8>(), to: &requests[node, default: []])
             }
@@ -251,7 +251,7 @@ package struct Outbox: Sendable {
     // MARK: Replies to other loops and nodes
 
     /// Sends encoded ``ForwardFrame/WholeReply`` items, while there are no long items.
-    package mutating func send(replies items: Span<UInt8>, to address: ChannelAddress) {
+    package mutating func send(replies items: Span<UInt8>, to address: FlowAddress) {
         if items.isEmpty { return }
         if replies.index(of: address.origin) == nil { beginReplies(to: address) }
         let place = replies.position(of: address.origin).index
@@ -261,7 +261,7 @@ package struct Outbox: Sendable {
 
     /// Sends a reply to where its connection is.
     package mutating func sendReply(
-        _ reply: inout ByteBuffer, sequence: UInt64, to address: ChannelAddress
+        _ reply: inout ByteBuffer, sequence: UInt64, to address: FlowAddress
     ) {
         let number = ForwardNumber(sequence: sequence)
         guard number.attempt == address.attempt else { return }
@@ -275,7 +275,7 @@ package struct Outbox: Sendable {
 
     @inline(never)
     private mutating func sendReply(
-        _ reply: inout ByteBuffer, _ number: ForwardNumber, to address: ChannelAddress
+        _ reply: inout ByteBuffer, _ number: ForwardNumber, to address: FlowAddress
     ) {
         let node = address.origin.node
         if node != settings.nodeID,
@@ -295,7 +295,7 @@ package struct Outbox: Sendable {
     /// Adds a reply, or a part of it, to what is collected for its client's loop.
     private mutating func add(
         _ part: Range<Int>, of reply: Span<UInt8>, _ number: ForwardNumber,
-        to address: ChannelAddress
+        to address: FlowAddress
     ) {
         if replies.index(of: address.origin) == nil { beginReplies(to: address) }
         let place = replies.position(of: address.origin).index
@@ -306,8 +306,8 @@ package struct Outbox: Sendable {
         }
     }
 
-    /// Whether a long reply to the channel is not sent to its end.
-    package func isSendingReply(to address: ChannelAddress) -> Bool {
+    /// Whether a long reply to the flow is not sent to its end.
+    package func isSendingReply(to address: FlowAddress) -> Bool {
         longItems[address.origin.node]?.hasLine(
             for: .reply(ForwardNumber(sequence: 0), to: address)) ?? false
     }
@@ -373,8 +373,8 @@ package struct Outbox: Sendable {
     /// Forgets the replies to a former process. Its successor would ignore their frame, and all that is added to it.
     package mutating func dropReplies(to origin: ForwardOrigin.Key) { replies[origin] = nil }
 
-    /// Forgets what is still to be sent to a channel whose client is gone.
-    package mutating func dropLongReplies(to address: ChannelAddress) {
+    /// Forgets what is still to be sent to a flow whose client is gone.
+    package mutating func dropLongReplies(to address: FlowAddress) {
         longItems[address.origin.node]?.dropReplies(to: address)
     }
 
@@ -384,9 +384,9 @@ package struct Outbox: Sendable {
         untakenNews[node] = nil
     }
 
-    /// Refuses all that a channel has asked from `number` on.
+    /// Refuses all that a flow has asked from `number` on.
     package mutating func sendRefusal(
-        from number: ForwardNumber, isDetour: Bool = false, to address: ChannelAddress
+        from number: ForwardNumber, isDetour: Bool = false, to address: FlowAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
@@ -395,7 +395,7 @@ package struct Outbox: Sendable {
     }
 
     /// Sends a verdict. Its long replies go ahead of it, as fast as the link takes them.
-    package mutating func send(_ verdict: Verdict, to address: ChannelAddress) {
+    package mutating func send(_ verdict: Verdict, to address: FlowAddress) {
         let node = address.origin.node
         // A repeated query is answered by the verdict that is on its way.
         guard longItems[node]?.hasLine(for: .verdict([], to: address)) != true else { return }
@@ -412,7 +412,7 @@ package struct Outbox: Sendable {
 
     /// Sends a `verdict`, a `receipt`, a `position` or a `batchReply`.
     package mutating func send(
-        _ kind: ForwardFrame.Kind, _ body: [UInt8], to address: ChannelAddress
+        _ kind: ForwardFrame.Kind, _ body: [UInt8], to address: FlowAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
@@ -422,8 +422,8 @@ package struct Outbox: Sendable {
         }
     }
 
-    /// Tells the loop of a channel that all of its requests to that shard wait for a worker.
-    package mutating func sendBusy(to address: ChannelAddress) {
+    /// Tells the loop of a flow that all of its requests to that shard wait for a worker.
+    package mutating func sendBusy(to address: FlowAddress) {
         beginReplies(to: address)
         ForwardFrame.append(busy: address.key, to: &replies[address.origin, default: []])
     }
@@ -433,21 +433,22 @@ package struct Outbox: Sendable {
     /// - Parameters:
     ///   - number: The request's.
     ///   - request: What is to be asked if it must be asked again; empty: the same.
-    ///   - waiter: Its number in the shard's queue; `nil` for a read.
-    ///   - address: The client's channel.
+    ///   - blockedClient: Its number in the shard's queue; `nil` for a read.
+    ///   - address: The client's flow.
     package mutating func sendWaiting(
-        _ number: ForwardNumber, request: [UInt8], as waiter: UInt64?, to address: ChannelAddress
+        _ number: ForwardNumber, request: [UInt8], as blockedClient: UInt64?,
+        to address: FlowAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
-            waiting: request, as: waiter ?? 0, number, address.key,
+            waiting: request, as: blockedClient ?? 0, number, address.key,
             to: &replies[address.origin, default: []])
     }
 
     /// Tells a client's node that a key is that of a sharded stream, whose partitions it is to ask itself.
     package mutating func sendSharding(
         _ sharding: [UInt8], of key: Span<UInt8>, in database: DatabaseID,
-        to address: ChannelAddress
+        to address: FlowAddress
     ) {
         beginReplies(to: address)
         ForwardFrame.append(
@@ -465,15 +466,15 @@ package struct Outbox: Sendable {
     }
 
     /// Sends a chunk of a feed to a leader, ahead of the requests that follow.
-    package mutating func send(wishes chunk: FeedChunk, to target: ForwardTarget) {
+    package mutating func send(interests chunk: FeedChunk, to target: ForwardTarget) {
         let header = header
         for part in chunk.parts(of: frameByteCount) {
             switch target {
             case .here: preconditionFailure("a feed of this loop's is sent elsewhere")
             case .loop(let loop):
-                ForwardFrame.append(.wishes, part, to: &requestsToLoops[loop, default: header])
+                ForwardFrame.append(.interests, part, to: &requestsToLoops[loop, default: header])
             case .node(let node):
-                ForwardFrame.append(.wishes, part, to: &requests[node, default: header])
+                ForwardFrame.append(.interests, part, to: &requests[node, default: header])
                 if requests[node, default: []].count >= frameByteCount { sendRequests(to: node) }
             }
         }
@@ -497,7 +498,7 @@ package struct Outbox: Sendable {
         return true
     }
 
-    private mutating func beginReplies(to address: ChannelAddress) {
+    private mutating func beginReplies(to address: FlowAddress) {
         guard replies[address.origin] == nil else { return }
         replies[address.origin] = ForwardFrame.begin(
             loop: address.origin.loop, incarnation: address.incarnation)

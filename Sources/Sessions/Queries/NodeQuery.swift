@@ -15,9 +15,9 @@ package enum NodeQuery: Sendable {
     case saveRDB(RDBSaveMode)
     case lastSave
     /// Wait for followers to have what the connection wrote.
-    case replicas(ReplicaWish)
+    case replicas(WaitOptions)
     /// `WAITAOF` or a polling `WAIT`, which only the client's loop handles (``FsyncWaits``).
-    case fsyncs(FsyncWish)
+    case fsyncs(FsyncOptions)
     /// For a peer: the state of each replica's log, and its key counts.
     case logSyncs
     case keyspace
@@ -31,7 +31,7 @@ package enum NodeQuery: Sendable {
     /// For a proxy: the figures of `INFO memory`.
     case nodeMemory
     /// What `INFO` tells.
-    case report(InfoWish)
+    case report(InfoOptions)
     /// The same figures, for `MEMORY STATS` and `MEMORY DOCTOR`.
     case memoryStatistics
     case memoryFindings
@@ -86,7 +86,7 @@ package enum NodeQuery: Sendable {
     /// Whether it reads or resets the counters that this process has collected from other nodes.
     package var usesPeerCounters: Bool {
         switch self {
-        case .report(let wish): wish.isStandaloneClient && wish.takesExecutionCounts
+        case .report(let options): options.isStandaloneClient && options.takesExecutionCounts
         case .histograms(_, let isClusterWide): isClusterWide
         case .resetStatistics: true
         default: false
@@ -195,7 +195,7 @@ package enum LatencyQuestion: Sendable {
 }
 
 /// What `WAIT` asks for.
-package struct ReplicaWish: Sendable {
+package struct WaitOptions: Sendable {
     /// The connection whose writes are meant.
     package var connection: NodeConnection
     /// The shards to which it has written through other loops of the node.

@@ -19,8 +19,8 @@ package enum ReportedRole: Sendable {
             return .replica(of: unknownMaster, isLinkUp: false)
         }
         guard isOnReplicaPort else { return .master }
-        let master = services.cluster.directory.sentinels.master ?? services.cluster.nodeID
-        let address = services.cluster.directory.nodes[master]?.plain
+        let master = services.cluster.metadata.sentinels.master ?? services.cluster.nodeID
+        let address = services.cluster.metadata.nodes[master]?.plain
         return .replica(of: address ?? unknownMaster, isLinkUp: address != nil)
     }
 

@@ -14,13 +14,13 @@ package struct ClusterView: Sendable {
     package private(set) var nodeNumber: UInt64 = 0
     package private(set) var id: ClusterID?
     /// With the splits that this loop knows to be done; see ``finishSplits()``.
-    package private(set) var directory = DirectoryState()
+    package private(set) var metadata = ClusterMetadata()
     package private(set) var leaders = LeaderTable()
     /// The leaders of which other nodes have told, also those of groups whose replica here knows better.
     private var hints = SortedMap<GroupID, LeaderHint>()
     package var shardedStreams = ShardedStreamTable()
-    /// The highest apply levels of the other nodes, as the last links to them agreed on.
-    private var applyLevels = SortedMap<NodeID, UInt16>()
+    /// The highest feature versions of the other nodes, as the last links to them agreed on.
+    private var featureVersions = SortedMap<NodeID, UInt16>()
     /// Whether clients are served, or this node may belong to the wrong cluster.
     package var standing = Standing.serves
     /// Those that don't answer.
@@ -30,9 +30,9 @@ package struct ClusterView: Sendable {
     package var isolatedNodes: [NodeID] = []
     /// Of the nodes whose loops are known to have ports of their own.
     package var loopPorts = SortedMap<NodeID, [UInt16]>()
-    /// What database 0 of standalone clients is: by the settings until the directory says it.
+    /// What database 0 of standalone clients is: by the settings until the metadata says it.
     package private(set) var plainDatabaseZero: DatabaseID
-    /// Those of ``directory``, parsed.
+    /// Those of ``metadata``, parsed.
     package private(set) var spreadRules = SpreadRules()
     package private(set) var hasSpreadKeys = false
     /// It stays on after the last rule is removed, because some node may still route by that rule.
@@ -45,44 +45,47 @@ package struct ClusterView: Sendable {
     }
 
     package mutating func learnNodeNumber() {
-        if nodeNumber == 0 { nodeNumber = directory.nodes[nodeID]?.directoryReplica.rawValue ?? 0 }
+        if nodeNumber == 0 { nodeNumber = metadata.nodes[nodeID]?.metadataReplica.rawValue ?? 0 }
     }
 
     package mutating func learn(_ id: ClusterID) { self.id = id }
 
-    package mutating func learn(applyLevel: UInt16, of node: NodeID) {
-        applyLevels[node] = applyLevel
+    package mutating func learn(featureVersion: UInt16, of node: NodeID) {
+        featureVersions[node] = featureVersion
     }
 
-    package mutating func forget(_ proxy: NodeID) { applyLevels[proxy] = nil }
+    package mutating func forget(_ proxy: NodeID) { featureVersions[proxy] = nil }
 
-    /// Whether a node is known to be able to apply entries of a level.
-    package func knows(_ level: UInt16, _ node: NodeID) -> Bool {
-        node == nodeID || applyLevels[node] ?? 0 >= level
+    /// Whether a node is known to be able to apply entries of a feature version.
+    package func knows(_ featureVersion: UInt16, _ node: NodeID) -> Bool {
+        node == nodeID || featureVersions[node] ?? 0 >= featureVersion
     }
 
-    /// Whether every node is known to support a level, which the cluster need not have yet.
-    package func allKnow(_ level: UInt16) -> Bool {
-        directory.level >= level || directory.nodes.keys.allSatisfy { knows(level, $0) }
+    /// Whether every node is known to support a feature version, which the cluster need not have yet.
+    package func allKnow(_ featureVersion: UInt16) -> Bool {
+        metadata.featureVersion >= featureVersion
+            || metadata.nodes.keys.allSatisfy { knows(featureVersion, $0) }
     }
 
-    package func levelText(_ level: UInt16, for what: String) -> String {
-        "level \(level) is needed for \(what), and the cluster has level \(directory.level): "
+    package func featureVersionText(_ featureVersion: UInt16, for what: String) -> String {
+        "level \(featureVersion) is needed for \(what), and the cluster has level \(metadata.featureVersion): "
             + "it rises once every server runs this release and hold-level is off (see martlet cluster status)"
     }
 
-    /// Whether nothing is known that keeps the cluster below a level.
-    package func mayRise(to level: UInt16) -> Bool {
-        directory.parameters["hold-level"] != "yes"
-            && directory.nodes.keys.allSatisfy { applyLevels[$0] ?? level >= level }
+    /// Whether nothing is known that keeps the cluster below a feature version.
+    package func mayRise(to featureVersion: UInt16) -> Bool {
+        metadata.parameters["hold-level"] != "yes"
+            && metadata.nodes.keys.allSatisfy {
+                featureVersions[$0] ?? featureVersion >= featureVersion
+            }
     }
 
-    /// Takes over a state of the directory, unless it is older than the present one.
+    /// Takes over a state of the metadata, unless it is older than the present one.
     ///
     /// - Returns: Whether it did.
-    package mutating func follow(_ state: DirectoryState) -> Bool {
-        guard state.replaces(directory, on: nodeID) else { return false }
-        directory = state
+    package mutating func follow(_ state: ClusterMetadata) -> Bool {
+        guard state.replaces(metadata, on: nodeID) else { return false }
+        metadata = state
         id = state.clusterID
         spreadRules = state.spreadRules
         (hasSpreadKeys, hasHadRules) = (spreadRules.isActive, spreadRules.version > 0)
@@ -91,15 +94,15 @@ package struct ClusterView: Sendable {
         return true
     }
 
-    /// Gives their slots to the planned children that have a term: so they serve while the directory has no leader.
+    /// Gives their slots to the planned children that have a term: so they serve while the metadata has no leader.
     ///
     /// - Returns: Whether there was one.
     package mutating func finishSplits() -> Bool {
-        if directory.splits.isEmpty { return false }
+        if metadata.splits.isEmpty { return false }
         var isChanged = false
-        for (parent, split) in directory.splits
+        for (parent, split) in metadata.splits
         where (hints[split.child]?.term ?? leaders[split.child]?.term ?? .zero) > .zero {
-            isChanged = directory.finishSplit(into: split.child)
+            isChanged = metadata.finishSplit(into: split.child)
             leaders.inherit(split.child, from: parent)
         }
         return isChanged
@@ -135,7 +138,7 @@ package struct ClusterView: Sendable {
 
     /// The loop of a database's shard; `nil` for the sharded keyspace, and before bootstrap.
     package func loop(ofDatabase database: DatabaseID) -> Int? {
-        guard let slot = database.slot, let group = directory.shard(of: slot) else { return nil }
+        guard let slot = database.slot, let group = metadata.shard(of: slot) else { return nil }
         return loop(of: group)
     }
 
@@ -161,14 +164,14 @@ package struct ClusterView: Sendable {
 
     /// The error that sends a client to a node.
     package func movedError(_ slot: SlotID, to node: NodeID) -> String? {
-        primary(of: directory.shard(of: slot) ?? .directory, on: node).map {
+        primary(of: metadata.shard(of: slot) ?? .metadata, on: node).map {
             "MOVED \(slot) \($0.address.host):\($0.address.port)"
         }
     }
 
     /// What clients of the cluster listener take a node for: itself, or each of its loops.
     package func primaries(on node: NodeID) -> [Primary] {
-        guard let record = directory.nodes[node] else { return [] }
+        guard let record = metadata.nodes[node] else { return [] }
         guard let ports = loopPorts[node] else {
             return [Primary(id: node, address: record.cluster, node: record)]
         }
@@ -188,7 +191,7 @@ package struct ClusterView: Sendable {
 
     /// The reachable replicas besides the leader, of the shard that has the fewest.
     package var connectedFollowerCount: Int {
-        let counts = directory.shards.values.map { shard in
+        let counts = metadata.shards.values.map { shard in
             shard.replicas.count {
                 !absentNodes.contains($0.node) && !isolatedNodes.contains($0.node)
             }
@@ -197,7 +200,7 @@ package struct ClusterView: Sendable {
     }
 
     package func isReplicatedHere(_ group: GroupID) -> Bool {
-        directory.shards[group]?.replica(on: nodeID) != nil
+        metadata.shards[group]?.replica(on: nodeID) != nil
     }
 }
 
@@ -214,5 +217,5 @@ package struct Primary {
 
 extension ClusterView {
     /// See ``ChannelOwners``; `nil` before bootstrap.
-    package var channelHub: GroupID? { directory.shard(of: ChannelOwners.hubSlot) }
+    package var channelHub: GroupID? { metadata.shard(of: ChannelOwners.hubSlot) }
 }

@@ -55,7 +55,7 @@ package struct LoopServices: ~Copyable {
     package var largeWriteByteLimit: Int {
         let limit = settings.limits.writeByteCount
         guard limit >= NodeLimits.standardWriteByteCount,
-            cluster.directory.level >= ApplyLevel.longCommands
+            cluster.metadata.featureVersion >= FeatureVersion.longCommands
         else { return limit }
         return max(limit, min(8 * limit, executor.scriptTerms.memoryLimit / 2))
     }
@@ -69,7 +69,7 @@ package struct LoopServices: ~Copyable {
     /// Whether a read of the session must wait if its reply is large.
     @inline(never)
     package func holdsLargeReplies(to session: SessionIndex) -> Bool {
-        if case .channel(let address) = connections[session].origin {
+        if case .flow(let address) = connections[session].origin {
             return outbox.holdsReplies(to: address.origin)
         }
         return connections.budget.holdsReplies
@@ -154,8 +154,8 @@ package struct LoopServices: ~Copyable {
 
     private mutating func log(_ notice: FlushNotice, _ session: SessionIndex?) {
         var notice = notice
-        if let session, case .channel(let channel) = connections[session].origin {
-            notice.address = "a client of node \(channel.origin.node)"
+        if let session, case .flow(let flow) = connections[session].origin {
+            notice.address = "a client of node \(flow.origin.node)"
         } else if let session, let user = connections[session].client?.login.user {
             (notice.user, notice.address) = (user, connections.address(of: session))
         }
@@ -306,9 +306,9 @@ package struct LoopServices: ~Copyable {
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame)
         else { return }
         var origin: SlowEntry.Origin?
-        if let session, case .channel(let channel) = connections[session].origin {
+        if let session, case .flow(let flow) = connections[session].origin {
             origin = SlowEntry.Origin(
-                incarnation: channel.incarnation, connection: channel.key.connection)
+                incarnation: flow.incarnation, connection: flow.key.connection)
         }
         executor.noteSlow(
             row, Request(bytes: bytes, frame: frame), nanoseconds: nanoseconds,

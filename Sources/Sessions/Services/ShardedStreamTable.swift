@@ -29,7 +29,8 @@ package struct ShardedStreamTable: Sendable {
     }
 
     package subscript(key: Span<UInt8>, in database: DatabaseID) -> StreamSharding? {
-        guard let item = items[WaiterQueue.hash(of: key, in: database)], item.database == database,
+        guard let item = items[BlockedClientQueue.hash(of: key, in: database)],
+            item.database == database,
             key.equals(item.key.span)
         else { return nil }
         return item.sharding
@@ -38,13 +39,13 @@ package struct ShardedStreamTable: Sendable {
     package mutating func learn(_ key: [UInt8], in database: DatabaseID, _ sharding: StreamSharding)
     {
         if items.count >= Self.limit { items.removeAll() }
-        items[WaiterQueue.hash(of: key.span, in: database)] = Item(
+        items[BlockedClientQueue.hash(of: key.span, in: database)] = Item(
             database: database, key: key, sharding: sharding)
         databases.insert(database)
     }
 
     package mutating func forget(_ key: Span<UInt8>, in database: DatabaseID) {
-        items[WaiterQueue.hash(of: key, in: database)] = nil
+        items[BlockedClientQueue.hash(of: key, in: database)] = nil
         findDatabases()
     }
 

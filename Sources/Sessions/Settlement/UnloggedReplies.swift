@@ -1,9 +1,9 @@
 import DequeModule
 import Primitives
 
-/// A channel's replies to writes that needed no log entry, such as a failed `SETNX`, until its client's node has them.
+/// A flow's replies to writes that needed no log entry, such as a failed `SETNX`, until its client's node has them.
 ///
-/// They are logged before the channel's next logged command. Once that is done they can't be repeated: in `SETNX k; DEL k`,
+/// They are logged before the flow's next logged command. Once that is done they can't be repeated: in `SETNX k; DEL k`,
 /// the first would recreate the key.
 package struct UnloggedReplies: Sendable {
     private var replies = Deque<(number: UInt32, bytes: [UInt8])>()

@@ -74,7 +74,7 @@ package struct SuspendedRequest {
         (present, dataByteCount) = (executor.present, executor.dataByteCount)
     }
 
-    package var kind: Loan.Kind {
+    package var kind: Offload.Kind {
         guard let script = continuation.script else {
             return continuation.awaitsGrant ? .loggedScript : .command
         }

@@ -72,7 +72,7 @@ extension ReplicatedState {
     package func beginCaptureTerm(isForced: Bool, _ context: borrowing ExecutionContext) {
         let (index, now) = (context.index, context.now)
         if !captureOutbox.isEmpty { captureOutbox.advance(to: now) }
-        guard isForced, kind == .shard, level >= ApplyLevel.captureGaps else { return }
+        guard isForced, kind == .shard, featureVersion >= FeatureVersion.captureGaps else { return }
         garbage.notePossible()
         for database in [DatabaseID.sharded] + numberedDatabases.indices.map({ .whole($0) }) {
             withKeyspace(of: database) { keyspace in
@@ -100,9 +100,10 @@ extension ReplicatedState {
     /// Refuses a script's `STREAM.SET` if it would capture values that the user may not read.
     @inline(never)
     func checkCaptureAccess(
-        _ request: borrowing Request, by rights: Rights, _ context: borrowing ExecutionContext
+        _ request: borrowing Request, by permissions: UserPermissions,
+        _ context: borrowing ExecutionContext
     ) throws(CommandError) {
-        guard context.level >= ApplyLevel.captureRights else { return }
+        guard context.featureVersion >= FeatureVersion.capturePermissions else { return }
         let (key, now) = (request.copy(1), context.now)
         var present: CaptureRule?
         withKeyspace(of: context.database) { keyspace in
@@ -112,7 +113,9 @@ extension ReplicatedState {
         let settings = try? StreamSettings(parsing: request, StreamRetention(), capture: present) {
             _ in nil
         }
-        if let settings, settings.capture != present { try rights.check(setting: settings.capture) }
+        if let settings, settings.capture != present {
+            try permissions.check(setting: settings.capture)
+        }
     }
 
     // MARK: Rules that need a relay

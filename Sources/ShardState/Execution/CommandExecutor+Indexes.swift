@@ -8,13 +8,15 @@ extension CommandExecutor {
     /// Refuses a user who may not read, or for `DD` delete, all keys that the index can cover.
     @inline(never)
     func checkIndexAccess(
-        _ row: Int, _ request: borrowing Request, by rights: Rights, on machine: ReplicatedState,
+        _ row: Int, _ request: borrowing Request, by permissions: UserPermissions,
+        on machine: ReplicatedState,
         in database: DatabaseID
     ) throws(CommandError) {
         guard let use = table.rows[row].indexUse else { return }
         let prefixes = machine.indexedPrefixes(of: request, use, in: database)
         let deletes = use == .drops && use.needsAllKeys(request)
-        guard !rights.allows(request, row: row, onKeysBeginning: prefixes, deletes: deletes) else {
+        guard !permissions.allows(request, row: row, onKeysBeginning: prefixes, deletes: deletes)
+        else {
             return
         }
         throw CommandError(
@@ -50,11 +52,12 @@ extension CommandExecutor {
 }
 
 extension ReplicatedState {
-    /// See ``IndexUse/prefixes(of:in:level:)``.
+    /// See ``IndexUse/prefixes(of:in:featureVersion:)``.
     func indexedPrefixes(of request: borrowing Request, _ use: IndexUse, in database: DatabaseID)
         -> [[UInt8]]
     {
         guard let number = database.number else { return [] }
-        return use.prefixes(of: request, in: numberedDatabases[number].keyspace, level: level)
+        return use.prefixes(
+            of: request, in: numberedDatabases[number].keyspace, featureVersion: featureVersion)
     }
 }

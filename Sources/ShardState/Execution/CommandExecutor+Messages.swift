@@ -58,7 +58,9 @@ extension CommandExecutor {
         var message = LoggedMessage(
             kind: kind, channel: request.copy(1), text: request.copy(2),
             outboxByteCount: machine.loggedMessages.last?.outboxByteCount ?? 0)
-        if machine.level >= ApplyLevel.loggedMessages, !machine.slots.serves(message.slot) {
+        if machine.featureVersion >= FeatureVersion.loggedMessages,
+            !machine.slots.serves(message.slot)
+        {
             message.outboxByteCount += message.byteCount
             guard machine.outbox.byteCount + message.outboxByteCount <= MessageOutbox.byteLimit
             else {

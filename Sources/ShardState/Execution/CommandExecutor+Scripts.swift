@@ -82,7 +82,8 @@ extension CommandExecutor {
             }
             if script.canRollBack { Self.limitMemory(of: &script, request, &context) }
         }
-        var job = Self.makeJob(call, program, for: script, level: machine.level, context)
+        var job = Self.makeJob(
+            call, program, for: script, featureVersion: machine.featureVersion, context)
         if script.canRollBack { job.memoryLimit = context.scriptTerms.memoryLimit }
         if context.inlineWork < .max {
             let left = context.inlineWork(after: request)
@@ -94,8 +95,8 @@ extension CommandExecutor {
         }
         let (limit, mayWait, lua) = (job.workLimit, context.mayWait, lua)
         plantFault(in: &job)
-        // A replica of an earlier release knows no command of a later level.
-        lua.level = max(machine.level, ApplyLevel.scripts)
+        // A replica of an earlier release knows no command of a later feature version.
+        lua.featureVersion = max(machine.featureVersion, FeatureVersion.scripts)
         (context.mayWait, context.isInScript) = (false, true)
         let errorCount = reply.errorCount
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
@@ -128,7 +129,8 @@ extension CommandExecutor {
         _ context: borrowing ExecutionContext, _ reply: borrowing ReplyWriter
     ) throws(CommandError) -> ScriptRun {
         let isOfReplicaPort =
-            isRead && !call.flags.contains(.noWrites) && ScriptRights.isOfReplicaPort(request[0])
+            isRead && !call.flags.contains(.noWrites)
+            && ScriptPermissions.isOfReplicaPort(request[0])
         if isOfReplicaPort, call.flags.contains(.areDeclared) { throw .readOnlyReplica }
         let counts = !reply.isDiscarding && (!isForReceiptOnly || context.isReplyKept)
         var script = ScriptRun(
@@ -136,7 +138,8 @@ extension CommandExecutor {
             mayWrite: !isRead && !call.flags.contains(.noWrites),
             lacksMemory: try call.admit(asRead: isRead, context), counts: counts,
             isMeasured: !reply.isDiscarding && !isForReceiptOnly && !isForOnceOnly,
-            rights: rights(in: request[0]), canRollBack: machine.level >= ApplyLevel.longCommands,
+            permissions: permissions(in: request[0]),
+            canRollBack: machine.featureVersion >= FeatureVersion.longCommands,
             before: (context.madeByteCount, context.storedByteCount))
         script.isOfReplicaPort = isOfReplicaPort
         if context.scriptTerms.isMemoryFull, call.declaresNeedOfMemory {
@@ -163,15 +166,18 @@ extension CommandExecutor {
     /// The Lua job of a run or a trial run, with the default memory limit and no inline work limit.
     @inline(__always)
     static func makeJob(
-        _ call: ScriptCall, _ program: LuaProgram, for script: borrowing ScriptRun, level: UInt16,
+        _ call: ScriptCall, _ program: LuaProgram, for script: borrowing ScriptRun,
+        featureVersion: UInt16,
         _ context: borrowing ExecutionContext
     ) -> LuaEngine.Job {
         var job = LuaEngine.Job(
             program, function: call.function, keyCount: call.keyCount, seed: script.seed,
             workLimit: Int(context.scriptTerms.workLimit))
-        if let rights = script.rights { job.check = { check($0, by: rights, at: level) } }
+        if let permissions = script.permissions {
+            job.check = { check($0, by: permissions, at: featureVersion) }
+        }
         job.endsAtLongReply = script.canRollBack
-        if level >= ApplyLevel.garbageCollection { job.garbage = .collected }
+        if featureVersion >= FeatureVersion.garbageCollection { job.garbage = .collected }
         return job
     }
 
@@ -246,7 +252,8 @@ extension CommandExecutor {
     private func time(
         ofRead isRead: Bool, on machine: ReplicatedState, _ context: borrowing ExecutionContext
     ) -> Int64 {
-        guard machine.level >= ApplyLevel.scriptClock, fault != .scriptTimeOfEntry else {
+        guard machine.featureVersion >= FeatureVersion.scriptClock, fault != .scriptTimeOfEntry
+        else {
             return context.present &* 1000
         }
         if !isRead { return machine.scriptClock.nextLogged(stamp: context.now) }
@@ -380,34 +387,40 @@ extension CommandExecutor {
         if script.hasFlushed, !(isAborted && script.canRollBack) {
             scriptFlush = FlushNotice(
                 scriptIn: context.database, index: context.index, stamp: context.now,
-                user: script.rights?.user)
+                user: script.permissions?.user)
         }
         if machine.isHeard { machine.releaseNotifications(in: context.database, work: &workInTurn) }
     }
 
-    /// The ``ScriptRights`` in the first word of a request.
-    mutating func rights(in word: Span<UInt8>) -> Rights? {
-        guard let start = ScriptRights.start(in: word) else { return nil }
+    /// The ``ScriptPermissions`` in the first word of a request.
+    mutating func permissions(in word: Span<UInt8>) -> UserPermissions? {
+        guard let start = ScriptPermissions.start(in: word) else { return nil }
         let bytes = word.extracting(start...)
-        if let index = scriptRights.index(of: bytes) { return scriptRights[valueAt: index] }
-        if scriptRights.count >= keptRightsLimit { scriptRights = NameTable() }
-        let rights = Rights(decoding: [UInt8](copying: bytes))
-        scriptRights.insert(bytes, rights)
-        return rights
+        if let index = scriptPermissions.index(of: bytes) {
+            return scriptPermissions[valueAt: index]
+        }
+        if scriptPermissions.count >= keptPermissionsLimit { scriptPermissions = NameTable() }
+        let permissions = UserPermissions(decoding: [UInt8](copying: bytes))
+        scriptPermissions.insert(bytes, permissions)
+        return permissions
     }
 
     /// For `redis.acl_check_cmd`.
-    static func check(_ bytes: Span<UInt8>, by rights: Rights, at level: UInt16) -> (
+    static func check(
+        _ bytes: Span<UInt8>, by permissions: UserPermissions, at featureVersion: UInt16
+    ) -> (
         isAllowed: Bool, work: Int
     ) {
         var frame = RequestFrame()
         guard case .complete? = try? RequestParser(limits: .unlimited).parse(bytes, into: &frame),
             let row = CommandTable.standard.row(of: Request(bytes: bytes, frame: frame)),
-            // Replicas of an older release lack the subcommands of later levels.
-            CommandTable.standard.rows[row].level <= max(level, ApplyLevel.failover)
+            // Replicas of an older release lack the subcommands of later feature versions.
+            CommandTable.standard.rows[row].featureVersion
+                <= max(featureVersion, FeatureVersion.failover)
         else { return (false, 0) }
         var work = 0
-        let denial = rights.denial(of: Request(bytes: bytes, frame: frame), row: row, work: &work)
+        let denial = permissions.denial(
+            of: Request(bytes: bytes, frame: frame), row: row, work: &work)
         return (denial == nil, work / ScriptTerms.workOfUnit)
     }
 
@@ -465,7 +478,7 @@ extension CommandExecutor {
             seed: SplitMix64.mix(script.seed &+ script.callCount))
         let madeBefore = context.madeByteCount
         let memoryBefore = context.scriptMemoryLeft &+ script.withheldByteCount
-        var workOfRights = 0
+        var workOfPermissions = 0
         var frame = RequestFrame()
         let row = parseCall(bytes, into: &frame)
         let request = Request(bytes: bytes, frame: frame)
@@ -473,7 +486,7 @@ extension CommandExecutor {
             guard let row, isCallable(row, request) else {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
-            try check(request, row, from: &script, on: machine, context, work: &workOfRights)
+            try check(request, row, from: &script, on: machine, context, work: &workOfPermissions)
             if !machine.checksOwnership {
                 try call(request, row, from: &script, on: machine, &context, into: &reply)
             } else {
@@ -508,21 +521,24 @@ extension CommandExecutor {
             }
             if script.hasDiverged { script.withheldByteCount = 0 }
         }
-        let work = context.report.commonWork + context.madeByteCount - madeBefore + workOfRights
+        let work =
+            context.report.commonWork + context.madeByteCount - madeBefore + workOfPermissions
         return Self.units(ofCall: frame.count, work: work)
     }
 
     /// The row of a `redis.call`; `nil` if the shard's feature version lacks the command.
     @inline(always)
     func parseCall(_ bytes: Span<UInt8>, into frame: inout RequestFrame) -> Int? {
-        parseKept(bytes, into: &frame).flatMap { table.rows[$0].level <= lua.level ? $0 : nil }
+        parseKept(bytes, into: &frame).flatMap {
+            table.rows[$0].featureVersion <= lua.featureVersion ? $0 : nil
+        }
     }
 
     /// Whether it is a client command, rather than an internal request.
     @inline(always)
     func isCallable(_ row: Int, _ request: borrowing Request) -> Bool {
         table.isOfClients(row)
-            && (!table.rows[row].carriesRights || table.scriptRow(request[0]) == nil)
+            && (!table.rows[row].carriesPermissions || table.scriptRow(request[0]) == nil)
     }
 
     /// What a call of so many words counts toward `script-work-limit`.
@@ -564,29 +580,30 @@ extension CommandExecutor {
             throw CommandError("ERR Wrong number of args calling Redis command from script")
         }
         guard row.runsInScripts else { throw .notInScripts }
-        if let rights = script.rights,
-            let denial = rights.denial(of: request, row: index, work: &work)
+        if let permissions = script.permissions,
+            let denial = permissions.denial(of: request, row: index, work: &work)
         {
             if script.isMeasured {
                 deny(
                     AccessLog.Event(
                         reason: AccessLog.Reason(denial), context: .lua,
-                        object: denial.object(in: request, row: index), user: rights.user),
+                        object: denial.object(in: request, row: index), user: permissions.user),
                     client: "")
             }
             throw denial.scriptError(for: request)
         }
-        if row.indexUse != nil, let rights = script.rights {
-            try checkIndexAccess(index, request, by: rights, on: machine, in: context.database)
+        if row.indexUse != nil, let permissions = script.permissions {
+            try checkIndexAccess(index, request, by: permissions, on: machine, in: context.database)
         }
-        if let rights = script.rights, row.shardedUse == .streamSet {
-            try machine.checkCaptureAccess(request, by: rights, context)
+        if let permissions = script.permissions, row.shardedUse == .streamSet {
+            try machine.checkCaptureAccess(request, by: permissions, context)
         }
         if row.differsByReplica,
             table.bodies[index].scriptWalk == nil
-                || !ScriptWalks.allows(table.commands[index], at: context.level)
+                || !ScriptWalks.allows(table.commands[index], at: context.featureVersion)
         {
-            guard context.level >= ApplyLevel.scriptInfo, !script.hasWritten, !context.isReplyKept
+            guard context.featureVersion >= FeatureVersion.scriptInfo, !script.hasWritten,
+                !context.isReplyKept
             else {
                 throw CommandError(
                     "\(CommandError.notInScripts.text): each server has a reply of its own.")
@@ -686,10 +703,10 @@ extension CommandExecutor {
             }
             script.hits += context.report.hits
             script.misses += context.report.misses
-        case .session(.pubsub) where machine.level >= ApplyLevel.channelHub:
+        case .session(.pubsub) where machine.featureVersion >= FeatureVersion.channelHub:
             try Self.count(
                 forScript: request, mayWrite: script.mayWrite, on: machine, &context, into: &reply)
-        case .session(.info) where machine.level >= ApplyLevel.scriptInfo:
+        case .session(.info) where machine.featureVersion >= FeatureVersion.scriptInfo:
             try machine.read(ScriptInfo.body, request, &context, &reply)
         case .session(.time): reply.time(microseconds: script.time)
         case .session(let command): try Self.answer(command, request, context, into: &reply)
@@ -707,7 +724,7 @@ extension CommandExecutor {
         case .ping, .echo: reply.bulk(request[1])
         case .select:
             guard let number = request[1].decimalInteger() else { throw .notInteger }
-            if context.level >= ApplyLevel.selectRange,
+            if context.featureVersion >= FeatureVersion.selectRange,
                 number < 0 || number >= DatabaseID.wholeCount
             {
                 return reply.error("ERR DB index is out of range")
@@ -730,7 +747,7 @@ private var memoryOfMessage: Int { 512 }
 /// What a script may store whatever its entry has stored before.
 private var smallScriptByteCount: Int { 64 << 10 }
 private var inlineGrowthByteCount: Int { 1 << 20 }
-private let keptRightsLimit = 1024
+private let keptPermissionsLimit = 1024
 
 extension ExecutionContext {
     /// The ``inlineWork`` that remains for a script once its request is passed to Lua.

@@ -27,7 +27,7 @@ extension CommandExecutor {
         let key = ScriptKey(request[1])
         // `MONITOR` and `keymiss` events would report the calls of a failed trial twice.
         guard case .run(let form)? = table.rows[row].script,
-            machine.level >= ApplyLevel.scriptTrials, !scriptTrace.isOn,
+            machine.featureVersion >= FeatureVersion.scriptTrials, !scriptTrace.isOn,
             !(machine.interest.wantsEvents && machine.interest.eventClasses.contains(.miss)),
             trialBackoff.admits(key, now: present.boot)
         else { return false }
@@ -49,7 +49,9 @@ extension CommandExecutor {
         _ form: ScriptCommand.Form, _ row: Int, _ request: borrowing Request,
         on machine: StateMachine, _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Trial? {
-        (context.level, context.inlineWork) = (machine.level, min(context.inlineWork, trialWork))
+        (context.featureVersion, context.inlineWork) = (
+            machine.featureVersion, min(context.inlineWork, trialWork)
+        )
         let inlineWork = context.inlineWork(after: request)
         guard inlineWork > 0, let call = try? ScriptCall(form, request, in: &machine.scripts),
             call.evaluated.map({ machine.scripts.isRecentlyUsed($0) }) ?? true,
@@ -62,13 +64,14 @@ extension CommandExecutor {
             script: ScriptRun(
                 seed: context.seed, mayWrite: !call.flags.contains(.noWrites),
                 lacksMemory: lacksMemory, counts: true, isMeasured: false,
-                rights: rights(in: request[0]), canRollBack: true, before: (0, 0)))
-        var job = Self.makeJob(call, program, for: trial.script, level: machine.level, context)
+                permissions: permissions(in: request[0]), canRollBack: true, before: (0, 0)))
+        var job = Self.makeJob(
+            call, program, for: trial.script, featureVersion: machine.featureVersion, context)
         // Keeping only the draws that lead to no write would bias the script against writing.
         job.refusesDraws = true
         job.inlineWorkLimit = inlineWork / ScriptTerms.workOfUnit
         let (lua, workBefore) = (lua, workInTurn)
-        lua.level = machine.level
+        lua.featureVersion = machine.featureVersion
         (context.mayWait, context.isInScript) = (false, true)
         var lastCallWork = 0
         let (ending, work) = lua.run(job, request, into: &reply) { bytes, answer in
@@ -96,13 +99,13 @@ extension CommandExecutor {
     ) -> Int? {
         context.begin(in: context.database, slot: context.slot ?? SlotID(0), seed: context.seed)
         var frame = RequestFrame()
-        var workOfRights = 0
+        var workOfPermissions = 0
         guard let row = parseCall(bytes, into: &frame) else { return nil }
         let request = Request(bytes: bytes, frame: frame)
         guard isCallable(row, request), !table.rows[row].differsByReplica,
             !table.rows[row].drawsAtRandom,
             (try? check(
-                request, row, from: &trial.script, on: machine, context, work: &workOfRights))
+                request, row, from: &trial.script, on: machine, context, work: &workOfPermissions))
                 != nil,
             isOrdinary(request, row, on: machine, context)
         else { return nil }
@@ -124,7 +127,8 @@ extension CommandExecutor {
         }
         guard context.report.isFinal, !reply.isError else { return nil }
         trial.rows.append(row)
-        return Self.units(ofCall: request.count, work: context.report.commonWork + workOfRights)
+        return Self.units(
+            ofCall: request.count, work: context.report.commonWork + workOfPermissions)
     }
 
     /// Whether the call's keys are this shard's own, and none is a sharded stream.

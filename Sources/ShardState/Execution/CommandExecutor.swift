@@ -20,8 +20,8 @@ package struct CommandExecutor: ~Copyable {
     package var accessLog: AccessLog
     /// How often something was denied, in the order of ``AccessLog/Reason``.
     package private(set) var denialCounts = AccessLog.Reason.allCases.map { _ in 0 }
-    /// The rights that scripts have brought lately.
-    var scriptRights = NameTable<Rights>()
+    /// The permissions that scripts have brought lately.
+    var scriptPermissions = NameTable<UserPermissions>()
     package var latency = LatencyMonitor()
     /// Seeds for reads that draw at random. They have a generator of their own, so that reads don't change
     /// what the loop's generator gives.
@@ -39,8 +39,10 @@ package struct CommandExecutor: ~Copyable {
     var keyEvents = KeyEvents()
     private let loop: (index: Int, count: Int)
     package let fault: KeyspaceFault?
-    package let lua = LuaEngine { name, level in
-        CommandTable.standard.find(name).map { CommandTable.standard[$0].level <= level } ?? false
+    package let lua = LuaEngine { name, featureVersion in
+        CommandTable.standard.find(name).map {
+            CommandTable.standard[$0].featureVersion <= featureVersion
+        } ?? false
     }
     package var scriptForecast = ScriptForecast()
     var trialBackoff = TrialBackoff()
@@ -142,7 +144,7 @@ package struct CommandExecutor: ~Copyable {
         _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) {
-        context.level = machine.level
+        context.featureVersion = machine.featureVersion
         machine.countRead(at: context.slot)
         do throws(CommandError) {
             if table.rows[row].coordinates { try prepare(row, request, on: machine, &context) }
@@ -190,7 +192,7 @@ package struct CommandExecutor: ~Copyable {
     ) -> Bool {
         var seeds = readSeeds
         context.begin(in: location.database, slot: location.slot, seed: seeds.next())
-        context.level = machine.level
+        context.featureVersion = machine.featureVersion
         if machine.checksOwnership, !hasCustody(row, request, on: machine, in: location.database) {
             return false
         }
@@ -374,29 +376,31 @@ package struct CommandExecutor: ~Copyable {
         _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) throws(CommandError) {
-        lend(machine, to: &context, for: request, row: row)
-        guard table.rows[row].indexUse != nil, let rights = rights(in: request[0]) else { return }
-        try checkIndexAccess(row, request, by: rights, on: machine, in: context.database)
+        expose(machine, to: &context, for: request, row: row)
+        guard table.rows[row].indexUse != nil, let permissions = permissions(in: request[0]) else {
+            return
+        }
+        try checkIndexAccess(row, request, by: permissions, on: machine, in: context.database)
     }
 
     /// Tells a command what it may know of the shard beside its keys: see ``CommandFlags/coordinates``.
-    private func lend(
+    private func expose(
         _ machine: ReplicatedState, to context: inout ExecutionContext,
         for request: borrowing Request,
         row: Int
     ) {
         context.shard.lastToken = machine.lastToken
         let key = table.rows[row].keys.first
-        context.shard.waitersAhead =
-            machine.waiters.isEmpty || key >= request.count || fault == .lockWaitersPassed
+        context.shard.blockedClientsAhead =
+            machine.blockedClients.isEmpty || key >= request.count || fault == .lockWaitersPassed
             ? 0
-            : machine.waiters.count(
-                waitingFor: WaiterQueue.hash(of: request[key], in: context.database),
-                before: context.waiter ?? .max)
+            : machine.blockedClients.count(
+                waitingFor: BlockedClientQueue.hash(of: request[key], in: context.database),
+                before: context.blockedClient ?? .max)
         if machine.checksOwnership, context.database == .whole(0), key < request.count,
-            machine.ledger.record(of: request[key])?.hasWaiters == true
+            machine.ledger.record(of: request[key])?.hasBlockedClients == true
         {
-            context.shard.waitersAhead += 1
+            context.shard.blockedClientsAhead += 1
         }
     }
 
@@ -441,9 +445,11 @@ package struct CommandExecutor: ~Copyable {
         _ body: PeekBody, _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
     ) -> Bool {
-        context.level = machine.level
-        if table.rows[row].coordinates { lend(machine, to: &context, for: request, row: row) }
-        if machine.level >= ApplyLevel.streamNodeSize { context.streamNodeSize = streamNodeSize }
+        context.featureVersion = machine.featureVersion
+        if table.rows[row].coordinates { expose(machine, to: &context, for: request, row: row) }
+        if machine.featureVersion >= FeatureVersion.streamNodeSize {
+            context.streamNodeSize = streamNodeSize
+        }
         var isFinal: Bool
         do throws(CommandError) {
             if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
@@ -495,29 +501,34 @@ package struct CommandExecutor: ~Copyable {
         return nil
     }
 
-    /// The apply level that an entry with the request must have; for a transaction, the highest of its commands.
-    package func level(of row: Int, _ request: borrowing Request) -> UInt16 {
-        var level = table.rows[row].level
+    /// The feature version that an entry with the request must have; for a transaction, the highest of its commands.
+    package func featureVersion(of row: Int, _ request: borrowing Request) -> UInt16 {
+        var featureVersion = table.rows[row].featureVersion
         if table.scriptRow(request[0]) != nil {
-            if table.rows[row].shardedUse == .streamSet { return ApplyLevel.captureRights }
-            if ScriptSeed.find(in: request[0]) != nil { level = max(level, ApplyLevel.scriptSeeds) }
-            let isOfReplicaPort = ScriptRights.isOfReplicaPort(request[0])
-            return max(level, isOfReplicaPort ? ApplyLevel.replicaScripts : ApplyLevel.users)
+            if table.rows[row].shardedUse == .streamSet { return FeatureVersion.capturePermissions }
+            if ScriptSeed.find(in: request[0]) != nil {
+                featureVersion = max(featureVersion, FeatureVersion.scriptSeeds)
+            }
+            let isOfReplicaPort = ScriptPermissions.isOfReplicaPort(request[0])
+            return max(
+                featureVersion,
+                isOfReplicaPort ? FeatureVersion.replicaScripts : FeatureVersion.users)
         }
         if table.rows[row].shardedUse == .streamSet, request.hasStreamOptions {
-            return ApplyLevel.streamOptions
+            return FeatureVersion.streamOptions
         }
-        guard table.isTransaction(row) else { return level }
+        guard table.isTransaction(row) else { return featureVersion }
         var frame = RequestFrame()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
             let word = request[position]
             guard case .command? = TransactionRequest.Queued(word),
                 let row = parseKept(word.extracting(1..<word.count), into: &frame)
             else { continue }
-            level = max(
-                level, self.level(of: row, Request(bytes: word.extracting(1...), frame: frame)))
+            featureVersion = max(
+                featureVersion,
+                self.featureVersion(of: row, Request(bytes: word.extracting(1...), frame: frame)))
         }
-        return level
+        return featureVersion
     }
 
     /// Whether it is a transaction whose replies may be kept since it was done before.
@@ -559,20 +570,20 @@ package struct CommandExecutor: ~Copyable {
         return false
     }
 
-    /// What stands in a ``WaiterQueue`` for the keys that a request waits for: not for the list that it moves an element to.
+    /// What stands in a ``BlockedClientQueue`` for the keys that a request waits for: not for the list that it moves an element to.
     package func awaitedKeys(of request: borrowing Request, row: Int, in database: DatabaseID)
         -> SmallArray<UInt64>
     {
         if let index = table.rows[row].keys.onlyIndex(in: request) {
             var keys = SmallArray<UInt64>()
-            keys.append(WaiterQueue.hash(of: request[index], in: database))
+            keys.append(BlockedClientQueue.hash(of: request[index], in: database))
             return keys
         }
         let keys = keyHashes(of: request, row: row, in: database) ?? []
         return SmallArray(keys.prefix(table.commands[row].keys.flags.count > 1 ? 1 : .max))
     }
 
-    /// What stands in a ``WaiterQueue`` for the keys of a request, or of a transaction's commands; `nil` for a write
+    /// What stands in a ``BlockedClientQueue`` for the keys of a request, or of a transaction's commands; `nil` for a write
     /// that names no keys, since it may concern all.
     package func keyHashes(
         of request: borrowing Request, row: Int, in database: DatabaseID
@@ -597,7 +608,7 @@ package struct CommandExecutor: ~Copyable {
         }
         guard table.rows[row].keys.first > 0 else { return nil }
         for index in table.rows[row].keys.indices(in: request) ?? [] {
-            hashes.append(WaiterQueue.hash(of: request[index], in: database))
+            hashes.append(BlockedClientQueue.hash(of: request[index], in: database))
         }
         return hashes
     }

@@ -23,7 +23,7 @@ package struct TransactionProgress {
     package var work = 0
     /// What replies and reads have cost.
     package var spentByteCount = 0
-    /// The work of writes, by which levels below ``ApplyLevel/longCommands`` limit a transaction.
+    /// The work of writes, by which feature versions below ``FeatureVersion/longCommands`` limit a transaction.
     package var writeWork = 0
 
     package init(seed: UInt64, position: Int) {

@@ -37,8 +37,8 @@ package struct DispatchTable: Sendable {
         /// Whether a small one takes so little that several share a reading of the clock.
         package var isBrief: Bool
         var arity: Int16
-        /// See ``Command/level``.
-        package var level: UInt16
+        /// See ``Command/featureVersion``.
+        package var featureVersion: UInt16
         package var keys: KeyPositions
         /// Whether it may ask to wait until it can be served.
         package var isBlocking: Bool
@@ -89,15 +89,18 @@ package struct DispatchTable: Sendable {
         var drawsAtRandom = false
         /// Of an `FT.*` command.
         package var indexUse: IndexUse?
-        /// Whether a restricted user's request may have ``ScriptRights``.
-        package var carriesRights: Bool {
+        /// Whether a restricted user's request may have ``ScriptPermissions``.
+        package var carriesPermissions: Bool {
             mayRunScript || indexUse != nil && indexUse != .names || shardedUse == .streamSet
         }
 
         /// Whether this request of a restricted user needs them, in a cluster of this feature version.
-        package func needsRights(_ request: borrowing Request, at level: UInt16) -> Bool {
-            guard shardedUse == .streamSet else { return carriesRights }
-            return level >= ApplyLevel.captureRights && request.capturedPrefix != nil
+        package func needsPermissions(_ request: borrowing Request, at featureVersion: UInt16)
+            -> Bool
+        {
+            guard shardedUse == .streamSet else { return carriesPermissions }
+            return featureVersion >= FeatureVersion.capturePermissions
+                && request.capturedPrefix != nil
         }
         /// With fewer arguments it is a simple write of which nothing can be said before it is applied.
         package var onlyLoggedCount: Int16 = 0
@@ -170,7 +173,7 @@ package struct DispatchTable: Sendable {
 
     /// What listeners hear of a command.
     package struct Heard: Sendable {
-        /// Of a command that the home of a channel does.
+        /// Of a command that the owner of a channel does.
         package var message: MessageCommand?
         var events = KeyEventRule.none
         package var misses = MissRule.none
@@ -285,7 +288,7 @@ package struct DispatchTable: Sendable {
             runsWhileLoading: command.flags.contains(.loading),
             subcommands: 0..<0,
             isBrief: behavior.duration == .brief,
-            arity: Int16(command.arity), level: command.level,
+            arity: Int16(command.arity), featureVersion: command.featureVersion,
             // A message goes by its channel, whatever database the client has selected.
             keys: message != nil ? .none : command.keys.positions,
             isBlocking: command.flags.contains(.blocking),
@@ -377,12 +380,12 @@ package struct DispatchTable: Sendable {
         TransactionRequest.Name(word).map(row)
     }
 
-    /// The row of `EVAL`, `FT.SEARCH` or their like, if `word` is its name with ``ScriptRights``.
+    /// The row of `EVAL`, `FT.SEARCH` or their like, if `word` is its name with ``ScriptPermissions``.
     package func scriptRow(_ word: Span<UInt8>) -> Int? {
-        guard let count = ScriptRights.nameByteCount(in: word),
+        guard let count = ScriptPermissions.nameByteCount(in: word),
             let row = names.find(word.extracting(..<count))
         else { return nil }
-        return rows[row].carriesRights ? row : nil
+        return rows[row].carriesPermissions ? row : nil
     }
 
     /// The row of the ``CommandCatalog/partitionRows`` or ``StoreRequests`` that `word` names.

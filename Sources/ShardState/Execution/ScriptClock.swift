@@ -1,6 +1,6 @@
 import Primitives
 
-/// What `TIME` answers in a shard's scripts from ``ApplyLevel/scriptClock`` on, in microseconds since the epoch.
+/// What `TIME` answers in a shard's scripts from ``FeatureVersion/scriptClock`` on, in microseconds since the epoch.
 ///
 /// Invariant: each logged script gets a later time than the one before it, and no earlier one than its entry's stamp. The clock is
 /// ahead of the stamps by its lead, and by at most a microsecond per script in flight, which is less than those take to run.

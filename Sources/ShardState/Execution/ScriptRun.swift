@@ -23,8 +23,8 @@ package struct ScriptRun {
     /// Whether its commands enter the statistics.
     var isMeasured: Bool
     /// Of its user; `nil`: all.
-    package let rights: Rights?
-    /// From ``ApplyLevel/longCommands`` on, where its commands also count against its memory limit.
+    package let permissions: UserPermissions?
+    /// From ``FeatureVersion/longCommands`` on, where its commands also count against its memory limit.
     let canRollBack: Bool
     /// The context's counters at its start.
     let before: (made: Int, stored: Int)

@@ -97,7 +97,7 @@ package struct SlowLog: Sendable {
                 arguments.append([UInt8]("... (\(more) more arguments)".utf8))
             } else if secrets.contains(position) {
                 arguments.append([UInt8]("(redacted)".utf8))
-            } else if position == 0, let count = ScriptRights.nameByteCount(in: request[0]) {
+            } else if position == 0, let count = ScriptPermissions.nameByteCount(in: request[0]) {
                 arguments.append(shortened(request[0].extracting(..<count)))
             } else {
                 arguments.append(shortened(request[position]))

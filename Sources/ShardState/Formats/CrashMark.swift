@@ -15,7 +15,7 @@ package struct CrashMark: Equatable, Sendable {
     /// How many times a process may end at one entry before the entry is left alone.
     package static let limit = 2
 
-    /// The file in a node's folder that crash marks are kept in.
+    /// The file in a node's directory that crash marks are kept in.
     package static let fileName = "crashes"
 }
 

@@ -9,7 +9,7 @@ package enum EntryCommandKind: UInt8, Sendable {
     case request = 0
     /// Remove every key of the database; there are no request bytes.
     case flushDatabase = 1
-    /// Remove keys whose deadline has passed. From ``ApplyLevel/budgets`` on, a ``DatabaseMask`` of those whose memory is full
+    /// Remove keys whose deadline has passed. From ``FeatureVersion/budgets`` on, a ``DatabaseMask`` of those whose memory is full
     /// takes the place of the request.
     case expire = 2
     /// Compare the replicas' states as they are at this entry; there are no request bytes.
@@ -63,11 +63,11 @@ package enum EntryCommandKind: UInt8, Sendable {
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
 ///
 /// Layout, all integers with the lowest byte first:
-/// `UInt8` format (1) · `UInt16` apply level · `UInt64` seed · `UInt32` command count, then for each
+/// `UInt8` format (1) · `UInt16` feature version · `UInt64` seed · `UInt32` command count, then for each
 /// command `UInt32` byte count · `UInt16` slot · `UInt8` kind · `UInt8` database · the request as
 /// the client sent it. A tick is an entry without commands.
 ///
-/// From ``ApplyLevel/failover`` on, the two highest bits of the database are a ``Tagging``.
+/// From ``FeatureVersion/failover`` on, the two highest bits of the database are a ``Tagging``.
 package enum EntryPayload {
     static let format: UInt8 = 1
     package static let headerByteCount = 15
@@ -82,8 +82,8 @@ package enum EntryPayload {
     }
 
     /// Begins a payload in `bytes`, which are empty.
-    package static func begin(in bytes: inout ByteBuffer, level: UInt16, seed: UInt64) {
-        bytes.append(3, of: UInt64(format) | UInt64(level) << 8)
+    package static func begin(in bytes: inout ByteBuffer, featureVersion: UInt16, seed: UInt64) {
+        bytes.append(3, of: UInt64(format) | UInt64(featureVersion) << 8)
         bytes.append(8, of: seed)
         bytes.append(4, of: 0)
     }
@@ -150,23 +150,24 @@ package enum EntryPayload {
     }
 
     /// A whole payload that splits its shard.
-    package static func of(_ split: ShardSplit, level: UInt16) -> SharedBytes {
+    package static func of(_ split: ShardSplit, featureVersion: UInt16) -> SharedBytes {
         var plan: [UInt8] = []
         split.encode(into: &plan)
-        return of(.split, plan, level: level)
+        return of(.split, plan, featureVersion: featureVersion)
     }
 
     /// A whole payload with a grant.
-    package static func of(_ grant: ScriptGrant, level: UInt16) -> SharedBytes {
+    package static func of(_ grant: ScriptGrant, featureVersion: UInt16) -> SharedBytes {
         var body: [UInt8] = []
         grant.encode(into: &body)
-        return of(.scriptGrant, body, level: level)
+        return of(.scriptGrant, body, featureVersion: featureVersion)
     }
 
-    private static func of(_ kind: EntryCommandKind, _ body: [UInt8], level: UInt16) -> SharedBytes
+    private static func of(_ kind: EntryCommandKind, _ body: [UInt8], featureVersion: UInt16)
+        -> SharedBytes
     {
         var bytes = ByteBuffer()
-        begin(in: &bytes, level: level, seed: 0)
+        begin(in: &bytes, featureVersion: featureVersion, seed: 0)
         append(body.span, at: .none, kind: kind, to: &bytes)
         var arena = ByteArena()
         return end(&bytes, commandCount: 1, into: &arena)
@@ -205,14 +206,14 @@ package enum EntryPayload {
         return ByteReader(payload, in: command.request)
     }
 
-    /// Raises the level of the shard with the payload.
-    package static func raise(to level: UInt16, _ bytes: inout ByteBuffer) {
-        bytes.store(littleEndian: level, at: 1)
+    /// Raises the feature version of the shard with the payload.
+    package static func raise(to featureVersion: UInt16, _ bytes: inout ByteBuffer) {
+        bytes.store(littleEndian: featureVersion, at: 1)
     }
 
     /// The header of a payload.
     package struct Header {
-        package var level: UInt16
+        package var featureVersion: UInt16
         package var seed: UInt64
         package var commandCount: Int
     }
@@ -222,7 +223,7 @@ package enum EntryPayload {
             throw DecodingFailure(what: "entry header", offset: 0)
         }
         return Header(
-            level: bytes.littleEndian(UInt16.self, at: 1),
+            featureVersion: bytes.littleEndian(UInt16.self, at: 1),
             seed: bytes.littleEndian(UInt64.self, at: 3),
             commandCount: Int(bytes.littleEndianWord(at: 11)))
     }

@@ -9,8 +9,8 @@ package struct SnapshotBlocks: Sendable {
     private var hasHeader = false
     /// The checksum of all blocks so far; that of the file once it is complete.
     package private(set) var checksum: UInt32 = 0
-    /// The apply level of the state, once the header has come.
-    package private(set) var level = ApplyLevel.first
+    /// The feature version of the state, once the header has come.
+    package private(set) var featureVersion = FeatureVersion.first
     /// Whether the end has come.
     package private(set) var isComplete = false
 
@@ -28,11 +28,11 @@ package struct SnapshotBlocks: Sendable {
     ///
     /// - Returns: Where the block's bytes are in ``pending``; an empty range is the end of the file. `nil`
     ///   while the block is not complete.
-    /// - Throws: ``DecodingFailure`` when the bytes are not those of the snapshot, or damaged.
+    /// - Throws: ``DecodingFailure`` when the bytes are not those of the snapshot, or corrupt.
     package mutating func next() throws(DecodingFailure) -> Range<Int>? {
         if !hasHeader {
             guard pending.count >= SnapshotFile.headerByteCount else { return nil }
-            (level, checksum) = try SnapshotFile.checkHeader(of: pending, expecting: index)
+            (featureVersion, checksum) = try SnapshotFile.checkHeader(of: pending, expecting: index)
             usedByteCount = SnapshotFile.headerByteCount
             hasHeader = true
         }
@@ -62,7 +62,7 @@ package struct SnapshotCheck: Sendable {
     }
 
     /// Checks bytes that were read from the file. The check begins again when the file is read from its
-    /// beginning. Bytes that are read again from the middle are not checked: whoever gets them finds damage too.
+    /// beginning. Bytes that are read again from the middle are not checked: whoever gets them finds corruption too.
     ///
     /// - Parameters:
     ///   - bytes: The ones at `offset`.

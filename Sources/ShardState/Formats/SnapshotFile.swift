@@ -9,22 +9,23 @@ import Topology
 /// ```
 /// UInt8   format (3)
 /// UInt64  index of the last entry that the state holds
-/// UInt16  apply level: what a build must know to go on from here
+/// UInt16  feature version: what a build must know to go on from here
 /// UInt32  checksum
 /// blocks: UInt32 byte count, UInt32 checksum, bytes; the last one is empty
 /// ```
 ///
 /// A checksum is the CRC-32C of everything up to the end of its header or block, without the checksums; so
 /// the last one covers the whole file. A shard's first block holds its slots (``ServedSlots``), the
-/// requests that wait (``WaiterQueue``), the last token (UInt64), from apply level 15 on the ``ScriptClock`` (Int64),
+/// requests that wait (``BlockedClientQueue``), the last token (UInt64), from feature version 15 on the ``ScriptClock`` (Int64),
 /// the ``MessageOutbox`` and the ``RelayMarks``,
-/// from level 2 on what has come of a long request (``RequestInParts``), from level 4 on its scripts (``ScriptStore``), and from level 14 on ``SubscriberCounts``.
-/// From level 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
+/// from feature version 2 on what has come of a long request (``RequestInParts``), from feature version 4 on its scripts
+/// (``ScriptStore``), and from feature version 14 on ``SubscriberCounts``.
+/// From feature version 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
-/// From level 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two.
+/// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
-/// numbered database without keys has no block. The directory has one block, with its state. Term, membership
-/// and clock are in the journal's record of the snapshot, and are sent with each chunk of it.
+/// numbered database without keys has no block. The metadata has one block, with its state. Term, membership
+/// and clock are in the WAL's record of the snapshot, and are sent with each chunk of it.
 package enum SnapshotFile {
     static let format: UInt8 = 3
     package static let headerByteCount = 15
@@ -37,7 +38,7 @@ package enum SnapshotFile {
 package struct ShardHead: ~Copyable {
     /// `nil` until it is read.
     fileprivate var slots: ServedSlots?
-    fileprivate var waiters = WaiterQueue()
+    fileprivate var blockedClients = BlockedClientQueue()
     fileprivate var lastToken: UInt64 = 0
     fileprivate var scriptClock = ScriptClock()
     fileprivate var outbox = MessageOutbox()
@@ -56,22 +57,23 @@ package struct ShardHead: ~Copyable {
     static let clockLeadMark: UInt8 = 4
 
     package static func scripts(
-        in bytes: [UInt8], at block: Range<Int>, level: UInt16
+        in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16
     ) throws(DecodingFailure) -> ScriptStore {
-        try ShardHead(bytes, in: block, level: level).scripts
+        try ShardHead(bytes, in: block, featureVersion: featureVersion).scripts
     }
 
-    fileprivate init(_ bytes: [UInt8], in block: Range<Int>, level: UInt16) throws(DecodingFailure)
+    fileprivate init(_ bytes: [UInt8], in block: Range<Int>, featureVersion: UInt16)
+        throws(DecodingFailure)
     {
         var reader = ByteReader(bytes, in: block)
         slots = try ServedSlots(reading: &reader)
-        if !reader.isAtEnd { waiters = try WaiterQueue(reading: &reader, of: bytes) }
+        if !reader.isAtEnd { blockedClients = try BlockedClientQueue(reading: &reader, of: bytes) }
         if !reader.isAtEnd { lastToken = try reader.read(UInt64.self, "last token") }
-        if level >= ApplyLevel.scriptClock {
+        if featureVersion >= FeatureVersion.scriptClock {
             let time = try reader.read(UInt64.self, "script clock")
             scriptClock = ScriptClock(lastLogged: Int64(bitPattern: time))
         }
-        if level >= ApplyLevel.loggedMessages {
+        if featureVersion >= FeatureVersion.loggedMessages {
             outbox = try MessageOutbox(reading: &reader)
             relayMarks = try RelayMarks(reading: &reader)
         }
@@ -107,10 +109,12 @@ package struct SnapshotFileWriter: Sendable {
 
     package init() {}
 
-    package mutating func header(index: LogIndex, level: UInt16 = ApplyLevel.first) -> [UInt8] {
+    package mutating func header(index: LogIndex, featureVersion: UInt16 = FeatureVersion.first)
+        -> [UInt8]
+    {
         var bytes: [UInt8] = [SnapshotFile.format]
         bytes.append(littleEndian: index.rawValue)
-        bytes.append(littleEndian: level)
+        bytes.append(littleEndian: featureVersion)
         checksum = crc32c(bytes.span)
         bytes.append(littleEndian: checksum)
         byteCount = bytes.count
@@ -156,7 +160,7 @@ package final class SnapshotFileReader {
 
     private struct State: ~Copyable {
         let kind: ReplicatedState.Kind
-        var directory: DirectoryState?
+        var metadata: ClusterMetadata?
         var head = ShardHead()
         let hashSecret: UInt64
         let compactLimits: CompactLimits
@@ -214,13 +218,13 @@ package final class SnapshotFileReader {
 
     private func take(_ bytes: [UInt8], _ block: Range<Int>) throws(DecodingFailure) {
         switch state.kind {
-        case .directory:
-            guard state.directory == nil else {
+        case .metadata:
+            guard state.metadata == nil else {
                 throw DecodingFailure(what: "second state", offset: block.lowerBound)
             }
-            state.directory = try DirectoryState(decoding: Array(bytes[block]))
+            state.metadata = try ClusterMetadata(decoding: Array(bytes[block]))
         case .shard where state.head.slots == nil:
-            state.head = try ShardHead(bytes, in: block, level: blocks.level)
+            state.head = try ShardHead(bytes, in: block, featureVersion: blocks.featureVersion)
         case .shard where bytes[block.lowerBound] == CaptureOutbox.blockMark:
             var reader = ByteReader(bytes, in: block.dropFirst())
             try state.head.captureOutbox.readBlock(&reader)
@@ -245,7 +249,7 @@ package final class SnapshotFileReader {
     }
 
     private func end() throws(DecodingFailure) {
-        guard state.directory != nil || state.isComplete else {
+        guard state.metadata != nil || state.isComplete else {
             throw DecodingFailure(what: "end of a snapshot", offset: 0)
         }
         isComplete = true
@@ -254,15 +258,15 @@ package final class SnapshotFileReader {
     /// Replaces the machine's state by the one that was read; the file must be complete.
     package func finish(into machine: ReplicatedState) {
         precondition(isComplete, "half a snapshot is used")
-        if let directory = state.directory { machine.directory = directory }
+        if let metadata = state.metadata { machine.metadata = metadata }
         if let slots = state.head.slots {
             (machine.slots, machine.spreadRules) = (slots, state.head.spreadRules)
-            swap(&machine.waiters, &state.head.waiters)
+            swap(&machine.blockedClients, &state.head.blockedClients)
             (machine.lastToken, machine.ledger) = (state.head.lastToken, state.head.ledger)
             machine.scriptClock = state.head.scriptClock
             (machine.outbox, machine.relayMarks) = (state.head.outbox, state.head.relayMarks)
             machine.captureOutbox = exchange(&state.head.captureOutbox, with: CaptureOutbox())
-            machine.level = blocks.level
+            machine.featureVersion = blocks.featureVersion
             machine.requestInParts = state.head.requestInParts
             machine.scripts = state.head.scripts
             machine.subscriberCounts = state.head.subscriberCounts
@@ -291,12 +295,12 @@ package final class SnapshotFileReader {
 extension SnapshotFile {
     /// Checks the file that the WAL has a record of.
     ///
-    /// - Throws: ``DecodingFailure`` or `DiskFailure` when it is damaged, ``LoopStartFailure`` when a later release wrote it.
+    /// - Throws: ``DecodingFailure`` or `DiskFailure` when it is corrupt, ``LoopStartFailure`` when a later release wrote it.
     package static func verify(
-        _ metadata: SnapshotMetadata, of group: GroupID, on disk: some JournalDisk,
+        _ metadata: SnapshotMetadata, of group: GroupID, on disk: some WALDisk,
         chunkByteCount: Int
     ) throws -> StoredSnapshot {
-        let file = JournalFile.snapshot(group, metadata.index)
+        let file = WALFile.snapshot(group, metadata.index)
         var blocks = SnapshotBlocks(index: metadata.index)
         var (byteCount, end) = (0, 0)
         var failure: (any Error)?
@@ -321,21 +325,21 @@ extension SnapshotFile {
         return StoredSnapshot(metadata: metadata, byteCount: byteCount, checksum: blocks.checksum)
     }
 
-    /// Whether a later version of Martlet wrote the file: it is not damaged, and must not be replaced. The
-    /// header stays as it is in every format, so that a damaged one can be told from a later one.
+    /// Whether a later version of Martlet wrote the file: it is not corrupt, and must not be replaced. The
+    /// header stays as it is in every format, so that a corrupt one can be told from a later one.
     static func isNewer(_ bytes: [UInt8]) -> Bool {
         guard bytes.count >= headerByteCount else { return false }
         var reader = ByteReader(bytes, in: 9..<headerByteCount)
-        guard let level = try? reader.read(UInt16.self, "apply level"),
+        guard let featureVersion = try? reader.read(UInt16.self, "apply level"),
             let checksum = try? reader.read(UInt32.self, "snapshot checksum"),
             checksum == crc32c(bytes.span.extracting(0..<11))
         else { return false }
-        return bytes[0] > format || level > ApplyLevel.newest
+        return bytes[0] > format || featureVersion > FeatureVersion.newest
     }
 
     static func checkHeader(
         of bytes: [UInt8], expecting index: LogIndex
-    ) throws(DecodingFailure) -> (level: UInt16, checksum: UInt32) {
+    ) throws(DecodingFailure) -> (featureVersion: UInt16, checksum: UInt32) {
         var reader = ByteReader(bytes)
         guard try reader.read(UInt8.self, "snapshot format") == format else {
             throw DecodingFailure(what: "snapshot format", offset: 0)
@@ -343,15 +347,16 @@ extension SnapshotFile {
         guard LogIndex(try reader.read(UInt64.self, "snapshot index")) == index else {
             throw DecodingFailure(what: "snapshot index", offset: 1)
         }
-        let level = try reader.read(UInt16.self, "apply level")
+        let featureVersion = try reader.read(UInt16.self, "apply level")
         let checksum = crc32c(bytes.span.extracting(0..<reader.offset))
         guard try reader.read(UInt32.self, "snapshot checksum") == checksum else {
             throw DecodingFailure(what: "snapshot checksum", offset: reader.offset - 4)
         }
-        guard level <= ApplyLevel.newest else {
-            throw DecodingFailure(what: "apply level \(level), which this build lacks", offset: 9)
+        guard featureVersion <= FeatureVersion.newest else {
+            throw DecodingFailure(
+                what: "apply level \(featureVersion), which this build lacks", offset: 9)
         }
-        return (level, checksum)
+        return (featureVersion, checksum)
     }
 
     /// The bytes of the block at `offset`; `nil` while the block is not complete.

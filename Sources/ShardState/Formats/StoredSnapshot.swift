@@ -1,7 +1,7 @@
 import DequeModule
 import Primitives
 
-/// A snapshot file that the journal has a record of.
+/// A snapshot file that the WAL has a record of.
 package struct StoredSnapshot: Equatable, Sendable {
     package var metadata: SnapshotMetadata
     package var byteCount: Int

@@ -24,7 +24,7 @@ extension CommandExecutor {
     ) -> GrowthEstimate {
         guard table.rows[row].mayGrow else { return GrowthEstimate() }
         var context = ExecutionContext(
-            now: appliedStamp, present: present, level: machine.level,
+            now: appliedStamp, present: present, featureVersion: machine.featureVersion,
             database: location.database, slot: location.slot)
         // The write itself will count as a use.
         context.touchesKeys = false

@@ -13,17 +13,17 @@ package struct MemoryNotice: Equatable, Sendable {
         case uses(DatabaseID, turnaround: Int, endsRound: Bool, records: [UInt8])
         /// To all: what the sender's rules let go.
         case consent(EvictionConsent)
-        /// To all, from ``ApplyLevel/longCommands`` on: the sender's ``ScriptHeadroom``.
+        /// To all, from ``FeatureVersion/longCommands`` on: the sender's ``ScriptHeadroom``.
         case scriptHeadroom(Int)
-        /// To the leader, from ``ApplyLevel/followerReads`` on: how many reads the sender has served, and the hashes of their keys.
+        /// To the leader, from ``FeatureVersion/followerReads`` on: how many reads the sender has served, and the hashes of their keys.
         case reads(DatabaseID, count: Int, hashes: [UInt8])
-        /// From the leader, from ``ApplyLevel/scriptAdmission`` on: a script of that entry needs a grant.
+        /// From the leader, from ``FeatureVersion/scriptAdmission`` on: a script of that entry needs a grant.
         case reserve(LogIndex)
         /// The answer: the most that the sender's node can grant.
         case offer(ScriptGrant)
-        /// From the leader to a follower that lags, from ``ApplyLevel/shardSizes`` on: the shard's memory after the entry `index`.
+        /// From the leader to a follower that lags, from ``FeatureVersion/shardSizes`` on: the shard's memory after the entry `index`.
         case size(Int, index: LogIndex)
-        /// To all, from ``ApplyLevel/queueReserve`` on: the room in the reserve of the sender's node.
+        /// To all, from ``FeatureVersion/queueReserve`` on: the room in the reserve of the sender's node.
         case queueReserve(QueueReserve.Room)
     }
 

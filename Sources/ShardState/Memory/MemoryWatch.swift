@@ -16,7 +16,7 @@ package struct LoopMemory: Equatable, Sendable {
     package var wanted = 0
     /// Whether a replica is on its way to the present. Nothing is evicted for what it holds until then.
     package var isCatchingUp = false
-    /// Whether the node's directory has reached the present since the start. Before, the rules may be long outdated.
+    /// Whether the node's metadata has reached the present since the start. Before, the rules may be long outdated.
     package var hasPresentRules = false
     /// Whether a replica has a backlog, or may be loading one.
     package var hasBacklog = false

@@ -3,7 +3,7 @@ import Primitives
 
 /// What a replica keeps in order to make room. No part of the state.
 package struct ShardMemory {
-    /// A node's wish that a database gives up some bytes, as it was after an entry.
+    /// A node's request that a database gives up some bytes, as it was after an entry.
     package struct Ask {
         package var database: DatabaseID
         package var byteCount: Int
@@ -201,7 +201,7 @@ package struct KeySpread {
     }
 
     /// The worth that a tenth of the keys don't exceed; `points` are sorted.
-    package static func level(of points: [KeyWorth]) -> Int {
+    package static func featureVersion(of points: [KeyWorth]) -> Int {
         var rest = points.reduce(0) { $0 + $1.keyCount } / 10
         return points.first {
             rest -= $0.keyCount

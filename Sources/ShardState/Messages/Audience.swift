@@ -3,7 +3,7 @@ import Keyspace
 import NodeProtocol
 import Primitives
 
-/// The loops that listen to a shard, as its leader knows them: to the channels whose home it is, and to its keys.
+/// The loops that listen to a shard, as its leader knows them: to the channels whose owner it is, and to its keys.
 ///
 /// It is open for one term: from the first entry of that term until the first of a later one is applied, though the replica
 /// may have lost its place before. While it is closed, it only fills the ``MessageBacklog``. No part of the replicated state.
@@ -82,7 +82,7 @@ package struct Audience {
 
     package var needsTick: Bool { @inline(always) get { term != nil || returning.isAwaiting } }
 
-    /// The shard has reached ``ApplyLevel/loggedMessages``.
+    /// The shard has reached ``FeatureVersion/loggedMessages``.
     @inline(never)
     mutating func makeResumable() {
         isResumable = true

@@ -4,7 +4,7 @@ import Primitives
 /// Decides which slot's leader orders a channel's messages.
 ///
 /// Ordinary channels belong to the *hub*, the shard of slot 0, so they share one order. Sharded channels belong to their hash
-/// slots, as all channels do below ``ApplyLevel/channelHub``. Nodes learn of that level at different times, so around an upgrade
+/// slots, as all channels do below ``FeatureVersion/channelHub``. Nodes learn of that feature version at different times, so around an upgrade
 /// subscribers listen to both owners.
 package struct ChannelOwners {
     /// A split never moves it.
@@ -15,19 +15,19 @@ package struct ChannelOwners {
     /// How long another node may still publish to the former owners.
     private static let overlapMilliseconds = 60_000
 
-    private var level = ApplyLevel.first
+    private var featureVersion = FeatureVersion.first
     private var upgradedAt: Instant?
 
     package init() {}
 
-    package var usesHub: Bool { level >= ApplyLevel.channelHub }
+    package var usesHub: Bool { featureVersion >= FeatureVersion.channelHub }
 
     /// Takes the cluster's feature version.
-    package mutating func follow(level next: UInt16, now: Instant) {
-        if level >= ApplyLevel.messages, !usesHub, next >= ApplyLevel.channelHub {
+    package mutating func follow(featureVersion next: UInt16, now: Instant) {
+        if featureVersion >= FeatureVersion.messages, !usesHub, next >= FeatureVersion.channelHub {
             upgradedAt = now
         }
-        level = next
+        featureVersion = next
     }
 
     package func slot(of channel: Span<UInt8>, _ kind: TopicKind) -> SlotID {

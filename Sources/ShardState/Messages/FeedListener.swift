@@ -19,7 +19,7 @@ struct FeedListener {
     var waitingChanges: [(number: UInt64, askedAt: Instant)] = []
     /// Subscription records that arrived without a lease, with the heartbeat round that must confirm the leader first.
     var held: [(bytes: [UInt8], round: UInt64?)] = []
-    /// The last position record's value; `nil` below ``ApplyLevel/loggedMessages``.
+    /// The last position record's value; `nil` below ``FeatureVersion/loggedMessages``.
     var sentPosition: FeedPosition?
     /// Whether it hears of every change of a borrowed key, because it tracks keys at their owners.
     var wantsBorrowedKeys = false

@@ -85,9 +85,9 @@ package struct FeedRecord {
         /// The term is told to its end, and the next one is `number`; 0: the rest can't be told.
         case ended = 23
         /// The slots from that in `name`, two bytes, are another shard's. `number` is the term in which that shard has split off;
-        /// 0 if that isn't known. From ``ApplyLevel/splits`` on. `text` may be the child's first ``FeedPosition``.
+        /// 0 if that isn't known. From ``FeatureVersion/splits`` on. `text` may be the child's first ``FeedPosition``.
         case split = 24
-        /// All subscriber counts follow, and then their changes. From ``ApplyLevel/channelHub`` on.
+        /// All subscriber counts follow, and then their changes. From ``FeatureVersion/channelHub`` on.
         case countsBegin = 25
         /// The topic `name`, whose ``TopicKind`` is `detail`, has gained `number` subscribers, a signed number.
         case count = 26
@@ -95,13 +95,13 @@ package struct FeedRecord {
         case countsEnd = 27
         /// Changes after the ``sync`` with `number` must not be confirmed yet (``MirrorProgress``).
         case confirmable = 28
-        /// The feed is complete up to the ``FeedPosition`` in `name`. From ``ApplyLevel/loggedMessages`` on.
+        /// The feed is complete up to the ``FeedPosition`` in `name`. From ``FeatureVersion/loggedMessages`` on.
         case position = 29
         /// The ``waiting`` changes up to `number` apply to the messages that follow.
         case effective = 30
         /// A request had too many keyspace events to send.
         case eventsLost = 31
-        /// What follows must wait for the ``FeedDependency`` in `name`. From ``ApplyLevel/orderedEvents`` on.
+        /// What follows must wait for the ``FeedDependency`` in `name`. From ``FeatureVersion/orderedEvents`` on.
         case dependency = 32
     }
 

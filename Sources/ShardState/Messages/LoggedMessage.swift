@@ -9,7 +9,7 @@ package struct LoggedMessage: Sendable {
     /// What its request's messages, up to and including this one, add to the ``MessageOutbox``.
     package var outboxByteCount = 0
 
-    /// The slot of its channel's owner, from ``ApplyLevel/channelHub`` on.
+    /// The slot of its channel's owner, from ``FeatureVersion/channelHub`` on.
     package var slot: SlotID {
         kind == .channel ? ChannelOwners.hubSlot : SlotID(key: channel.span)
     }

@@ -86,7 +86,7 @@ package struct NameTable<Value> {
     }
 
     private static func hash(of name: Span<UInt8>) -> UInt64 {
-        WaiterQueue.hash(of: name, in: .sharded)
+        BlockedClientQueue.hash(of: name, in: .sharded)
     }
 
     private func first(for hash: UInt64) -> Int {

@@ -2,7 +2,7 @@ import Commands
 import Primitives
 
 /// The channels on which entries of other nodes have published lately, as a replica knows them. Only used below
-/// ``ApplyLevel/loggedMessages``, where there is no ``MessageOutbox``.
+/// ``FeatureVersion/loggedMessages``, where there is no ``MessageOutbox``.
 ///
 /// The leader of a term sends the messages of its entries. When its term is over, it says by an entry that it has. If it
 /// doesn't, nobody knows: so the next leader has the subscribers of these channels disconnected.
@@ -110,7 +110,7 @@ package struct RecentChannels {
 
 private let indexedCount = 1000
 private let sweepMilliseconds = 500
-/// Longer than a sender waits for a channel's home.
+/// Longer than a sender waits for a channel's owner.
 private let keptMilliseconds = 7000
 /// How long a new leader waits for the word of the one before.
 private let awaitedMilliseconds = 1000

@@ -17,7 +17,7 @@ package struct KeySampler {
     private static let observerLimit = 4
     private static let idleMilliseconds = 10_000
     private static let transactionLimit = 4096
-    private static let waiterLimit = 512
+    private static let blockedClientLimit = 512
     private static let sourceLimit = 1024
     private static let elementLimit = 10_000
 
@@ -148,7 +148,7 @@ package struct KeySampler {
                             command: "ft.search",
                             start: Array($0.prefix.prefix(KeySamples.nameByteLimit)))
                     }, .pattern)
-                add(machine.waiters, to: index)
+                add(machine.blockedClients, to: index)
                 if let local = machine.local { add(local.waitingReads, to: index) }
             }
             machine.withKeyspace(of: Self.database) {
@@ -167,14 +167,16 @@ package struct KeySampler {
         for index in 0..<windows.count { windows[valueAt: index].add(requests) }
     }
 
-    private mutating func add(_ waiters: borrowing WaiterQueue, to index: Int) {
-        let numbers = waiters.numbers
-        let step = 1 + numbers.count / Self.waiterLimit
+    private mutating func add(_ blockedClients: borrowing BlockedClientQueue, to index: Int) {
+        let numbers = blockedClients.numbers
+        let step = 1 + numbers.count / Self.blockedClientLimit
         for position in stride(from: 0, to: numbers.count, by: step) {
-            guard let waiter = waiters[numbers[position]], waiter.database == Self.database else {
+            guard let blockedClient = blockedClients[numbers[position]],
+                blockedClient.database == Self.database
+            else {
                 continue
             }
-            let bytes = waiter.request
+            let bytes = blockedClient.request
             var frame = RequestFrame()
             guard
                 case .complete? = try? RequestParser(limits: .unlimited).parse(

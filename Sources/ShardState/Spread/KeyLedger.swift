@@ -32,14 +32,14 @@ package struct KeyLedger {
         /// Milliseconds by which the home shard's clock was ahead of the owner's.
         let shift: Int64
         /// Whether clients are blocked on the key at its owner. They keep their turn for a lock.
-        let hasWaiters: Bool
+        let hasBlockedClients: Bool
         /// From the owner's ``KeyArrivals``: the value's version here, before it moved.
         let origin: ForeignVersion?
         /// Its part of ``KeyLedger/copiedByteCount``.
         fileprivate(set) var copiedByteCount = 0
     }
 
-    /// A loan's ID is its epoch, followed by a number of so many bits.
+    /// A loan's ID is its generation, followed by a number of so many bits.
     package static var numberBitCount: Int { 20 }
 
     /// The loan of each lent key.
@@ -47,7 +47,7 @@ package struct KeyLedger {
     /// No loan up to this ID can begin any more.
     private var floor: UInt64 = 0
     private(set) var borrowed = NameTable<Borrowed>()
-    private(set) var epoch: UInt64 = 0
+    private(set) var generation: UInt64 = 0
     /// How many keys were ever borrowed.
     package private(set) var takenCount: UInt64 = 0
     var arrivals = KeyArrivals()
@@ -105,7 +105,7 @@ package struct KeyLedger {
     }
 
     package func isAffected(by void: KeyLoanRequest) -> Bool {
-        floor < void.epochStart || !abandonedKeys(by: void).isEmpty
+        floor < void.generationStart || !abandonedKeys(by: void).isEmpty
     }
 
     /// Moves the keys of a split's child into its ledger.
@@ -131,7 +131,9 @@ package struct KeyLedger {
     }
 
     /// The time keeps IDs increasing even if the shard was recovered from an outdated replica.
-    mutating func beginEpoch(now: Int64) { epoch = max(epoch + 1, UInt64(clamping: now)) }
+    mutating func beginGeneration(now: Int64) {
+        generation = max(generation + 1, UInt64(clamping: now))
+    }
 
     mutating func take(_ key: Span<UInt8>, _ record: Borrowed) {
         precondition(lent.isEmpty, "an owner borrows keys")
@@ -161,7 +163,7 @@ package struct KeyLedger {
 
     // MARK: Format
 
-    private static var waitersBit: UInt8 { 0x80 }
+    private static var blockedClientsBit: UInt8 { 0x80 }
     private static var originBit: UInt8 { 0x40 }
 
     var stateHash: UInt64 {
@@ -171,7 +173,7 @@ package struct KeyLedger {
     }
 
     func encode(into bytes: inout [UInt8]) {
-        for number in [floor, epoch, takenCount] { bytes.append(littleEndian: number) }
+        for number in [floor, generation, takenCount] { bytes.append(littleEndian: number) }
         bytes.append(littleEndian: UInt32(lent.count))
         for item in lent.items {
             bytes.append(sized: item.name)
@@ -181,7 +183,7 @@ package struct KeyLedger {
         for item in borrowed.items {
             bytes.append(sized: item.name)
             var flags = item.value.source.rawValue
-            if item.value.hasWaiters { flags |= Self.waitersBit }
+            if item.value.hasBlockedClients { flags |= Self.blockedClientsBit }
             if item.value.origin != nil { flags |= Self.originBit }
             bytes += [flags, item.value.state.rawValue]
             bytes.append(littleEndian: item.value.loan)
@@ -195,7 +197,7 @@ package struct KeyLedger {
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         floor = try reader.read(UInt64.self, "floor of loans")
-        epoch = try reader.read(UInt64.self, "epoch of loans")
+        generation = try reader.read(UInt64.self, "epoch of loans")
         takenCount = try reader.read(UInt64.self, "count of taken keys")
         for _ in 0..<(try reader.read(UInt32.self, "count of lent keys")) {
             let (key, loan) = (try reader.readSized("key"), try reader.read(UInt64.self, "loan"))
@@ -205,7 +207,8 @@ package struct KeyLedger {
             let key = try reader.readSized("key")
             let flags = try reader.read(UInt8.self, "source")
             guard
-                let source = Borrowed.Source(rawValue: flags & ~(Self.waitersBit | Self.originBit)),
+                let source = Borrowed.Source(
+                    rawValue: flags & ~(Self.blockedClientsBit | Self.originBit)),
                 let state = Borrowed.State(rawValue: try reader.read(UInt8.self, "state"))
             else { throw DecodingFailure(what: "borrowed key", offset: reader.offset) }
             let record = Borrowed(
@@ -213,7 +216,7 @@ package struct KeyLedger {
                 atOwner: try ForeignVersion(reading: &reader),
                 version: try reader.read(UInt32.self, "version"),
                 shift: try reader.read(Int64.self, "shift"),
-                hasWaiters: flags & Self.waitersBit != 0,
+                hasBlockedClients: flags & Self.blockedClientsBit != 0,
                 origin: flags & Self.originBit == 0 ? nil : try ForeignVersion(reading: &reader))
             borrowed.insert(key.span, record)
         }

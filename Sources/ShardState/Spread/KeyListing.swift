@@ -2,7 +2,7 @@ import Primitives
 
 /// The reply to `begin`, `scan` and `handover`: keys with a number each, behind two numbers.
 package struct KeyListing {
-    /// `begin`: the epoch. `scan`: the next cursor, or 0 at the end. `handover`: the last fencing token.
+    /// `begin`: the generation. `scan`: the next cursor, or 0 at the end. `handover`: the last fencing token.
     package var head: UInt64 = 0
     /// `scan` and `handover`: the last slot of the shard's range.
     package var lastSlot: UInt16 = 0

@@ -88,7 +88,7 @@ struct KeyLoanExecution {
     }
 
     private func void() {
-        machine.ledger.refuseLoans(through: loan.epochStart)
+        machine.ledger.refuseLoans(through: loan.generationStart)
         machine.ledger.abandonedKeys(by: loan).forEach(release)
     }
 
@@ -107,10 +107,10 @@ struct KeyLoanExecution {
     // MARK: The home shard
 
     private func begin(now: Int64) -> KeyListing {
-        machine.ledger.beginEpoch(now: now)
+        machine.ledger.beginGeneration(now: now)
         _ = close(nil, now: now)
         var listing = KeyListing()
-        listing.head = machine.ledger.epoch
+        listing.head = machine.ledger.generation
         listing.items = machine.ledger.borrowed.items.map { ($0.name, $0.value.loan) }
         return listing
     }
@@ -118,7 +118,7 @@ struct KeyLoanExecution {
     private func take(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
         throws(CommandError)
     {
-        guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.epoch,
+        guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.generation,
             loan.names.allSatisfy({ machine.ledger.record(of: $0.span) == nil })
         else { throw Self.refusal("can't take the keys") }
         succeed(parcel, from: loan.names.first.map { SlotID(key: $0.span) }, now: context.now)
@@ -134,7 +134,8 @@ struct KeyLoanExecution {
                     loan: loan.id, source: !item.value.isEmpty ? .owner : isHere ? .home : .neither,
                     atOwner: ForeignVersion(version: item.version, index: parcel.index),
                     version: version,
-                    shift: item.shift, hasWaiters: item.hasWaiters, origin: item.origin))
+                    shift: item.shift, hasBlockedClients: item.hasBlockedClients,
+                    origin: item.origin))
             machine.measureCopy(of: key)
         }
     }
@@ -221,7 +222,7 @@ struct KeyLoanExecution {
     /// Continues the fencing tokens, script times, captured events and keyspace events of the parcel's sender, which serves `source`.
     private func succeed(_ parcel: KeyParcel, from source: SlotID?, now: Int64) {
         machine.lastToken = max(machine.lastToken, parcel.lastToken)
-        if machine.level >= ApplyLevel.risingValues {
+        if machine.featureVersion >= FeatureVersion.risingValues {
             machine.scriptClock.succeed(parcel.scriptTime, stamp: now)
         }
         machine.receive(parcel.captures, now: now)
@@ -246,7 +247,8 @@ struct KeyLoanExecution {
     }
 
     private func orderEvents(after dependencies: [FeedDependency]) {
-        guard machine.level >= ApplyLevel.orderedEvents, machine.fault != .eventsOvertakeCustody
+        guard machine.featureVersion >= FeatureVersion.orderedEvents,
+            machine.fault != .eventsOvertakeCustody
         else { return }
         machine.orderEvents(after: dependencies)
     }
@@ -256,7 +258,7 @@ struct KeyLoanExecution {
         (parcel.index, parcel.time, parcel.lastToken) = (
             context.index, context.present, machine.lastToken
         )
-        if machine.level >= ApplyLevel.risingValues {
+        if machine.featureVersion >= FeatureVersion.risingValues {
             parcel.scriptTime = machine.scriptClock.lastLogged
         }
         parcel.isFrozenInNextEntry = machine.ledger.frozenAt > context.index
@@ -310,9 +312,10 @@ struct KeyLoanExecution {
             guard machine.ledger.isLent(key.span, for: loan.id) else {
                 throw Self.refusal("has not lent the keys")
             }
-            let waiterCount = machine.waiters.count(
-                waitingFor: WaiterQueue.hash(of: key.span, in: SpreadRules.database), before: .max)
-            return (KeyParcel.Item(hasWaiters: waiterCount > 0), true)
+            let blockedClientCount = machine.blockedClients.count(
+                waitingFor: BlockedClientQueue.hash(of: key.span, in: SpreadRules.database),
+                before: .max)
+            return (KeyParcel.Item(hasBlockedClients: blockedClientCount > 0), true)
         }
         guard let record = machine.ledger.record(of: key.span), record.loan == loan.id else {
             return (KeyParcel.Item(isUnchanged: true), false)
@@ -394,7 +397,8 @@ struct KeyLoanExecution {
         }
         // The item's shift only estimates the difference of the clocks. A lock must not end early, so it keeps the time that it had left.
         let isPaused =
-            machine.level >= ApplyLevel.pausedLeases && Keyspace.isLock(transferred: item.value)
+            machine.featureVersion >= FeatureVersion.pausedLeases
+            && Keyspace.isLock(transferred: item.value)
         do {
             try database.keyspace.receiveTransfer(
                 item.value, as: key.span, shift: isPaused ? now - sentAt : item.shift, now: now)

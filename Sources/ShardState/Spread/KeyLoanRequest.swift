@@ -63,8 +63,8 @@ package struct KeyLoanRequest {
 
     package static func name(of loan: UInt64) -> [UInt8] { Array(String(loan).utf8) }
 
-    /// Below every ID of the loan's epoch.
-    var epochStart: UInt64 { (id >> KeyLedger.numberBitCount) << KeyLedger.numberBitCount }
+    /// Below every ID of the loan's generation.
+    var generationStart: UInt64 { (id >> KeyLedger.numberBitCount) << KeyLedger.numberBitCount }
 }
 
 extension DispatchTable.Row {

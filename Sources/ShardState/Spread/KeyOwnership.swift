@@ -60,7 +60,7 @@ package struct KeyOwnership {
         let usesDeadLetters =
             command.isOfStreams
             && (command.kind.isWrite || command.shardedUse == .streamGet
-                || machine.level < ApplyLevel.streamReadsAlone)
+                || machine.featureVersion < FeatureVersion.streamReadsAlone)
         if command.keys.isFirstArgument, request.count > 1 {
             add(request[1], withDeadLetters: usesDeadLetters)
         } else {
@@ -202,7 +202,7 @@ package struct KeyOwnership {
 
     /// Whether a pattern's keys share the slot of the sorted key, but not this shard: the slot is moving, or the route is outdated.
     private func needsLoans(_ start: Span<UInt8>, beside key: Span<UInt8>) -> Bool {
-        guard machine.level >= ApplyLevel.borrowedSortKeys,
+        guard machine.featureVersion >= FeatureVersion.borrowedSortKeys,
             let placement = machine.spreadRules.placement(ofKeysBeginning: start),
             placement != .home, !machine.owns(placement)
         else { return false }

@@ -11,7 +11,7 @@ package struct KeyParcel {
         /// Empty if the key is absent.
         var value: [UInt8] = []
         /// Whether clients are blocked on the key at its owner.
-        var hasWaiters = false
+        var hasBlockedClients = false
         /// The value's version on the home shard, if it is moving away from there or recently has.
         var origin: ForeignVersion?
     }
@@ -23,7 +23,7 @@ package struct KeyParcel {
     var index: UInt64 = 0
     package internal(set) var time: Int64 = 0
     var lastToken: UInt64 = 0
-    /// The sender's ``ScriptClock/lastLogged``; 0 below ``ApplyLevel/risingValues``.
+    /// The sender's ``ScriptClock/lastLogged``; 0 below ``FeatureVersion/risingValues``.
     var scriptTime: Int64 = 0
     /// Whether the keys may have been frozen by the entry after ``index``, which was partly applied. It is a flag of each item,
     /// where older releases ignore it.
@@ -58,7 +58,7 @@ package struct KeyParcel {
                     isUnchanged: flags & 1 != 0,
                     version: try reader.read(UInt32.self, "version"),
                     shift: try reader.read(Int64.self, "shift"),
-                    value: try reader.readSized("value"), hasWaiters: flags & 2 != 0,
+                    value: try reader.readSized("value"), hasBlockedClients: flags & 2 != 0,
                     origin: flags & 4 == 0 ? nil : try ForeignVersion(reading: &reader)))
         }
     }
@@ -75,7 +75,7 @@ package struct KeyParcel {
         if scriptTime != 0 { bytes.append(littleEndian: scriptTime) }
         for handover in captures { handover.encode(into: &bytes) }
         for item in items {
-            var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasWaiters ? 2 : 0)
+            var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasBlockedClients ? 2 : 0)
             if isFrozenInNextEntry { flags |= 8 }
             bytes.append(item.origin == nil ? flags : flags | 4)
             bytes.append(littleEndian: item.version)

@@ -71,10 +71,10 @@ package struct Marks: Equatable, Sendable {
     package var rottenBytes = 0
     package var misdirectedWrites = 0
     package var lostWrites = 0
-    /// Snapshot files that were found damaged on their way to a follower, and taken again.
-    package var damagedSnapshots = 0
+    /// Snapshot files that were found corrupt on their way to a follower, and taken again.
+    package var corruptSnapshots = 0
     package var entriesReadBack = 0
-    package var damagedLogReads = 0
+    package var corruptLogReads = 0
     package var outdatedLogReads = 0
     /// Acknowledged entries that were looked for on disk after a restart.
     package var acknowledgementsKept = 0
@@ -82,8 +82,8 @@ package struct Marks: Equatable, Sendable {
     package var largeClusters = 0
     /// Lines of clients that waited for entries of a stream, and were served in their order.
     package var lines = 0
-    /// How often the disks of several nodes were damaged at once.
-    package var severalDamaged = 0
+    /// How often the disks of several nodes were corrupt at once.
+    package var severalCorrupt = 0
     package var writesBesideSilentLinks = 0
 
     package init() {}
@@ -117,12 +117,12 @@ package struct Marks: Equatable, Sendable {
             ("equal stamps", equalStamps),
             ("joint elections", jointElections), ("joint commits", jointCommits),
             ("rotten bytes", rottenBytes), ("misdirected writes", misdirectedWrites),
-            ("lost writes", lostWrites), ("damaged snapshots", damagedSnapshots),
+            ("lost writes", lostWrites), ("damaged snapshots", corruptSnapshots),
             ("entries read from the WAL", entriesReadBack),
-            ("reads of damaged segments", damagedLogReads),
+            ("reads of damaged segments", corruptLogReads),
             ("reads of recycled segments", outdatedLogReads),
             ("acknowledgements kept", acknowledgementsKept), ("large clusters", largeClusters),
-            ("lines of waiting clients", lines), ("several nodes damaged", severalDamaged),
+            ("lines of waiting clients", lines), ("several nodes damaged", severalCorrupt),
             ("writes beside silent links", writesBesideSilentLinks),
         ] + optional
     }
@@ -162,9 +162,9 @@ package struct Marks: Equatable, Sendable {
         handovers += statistics.handovers
         stateChecks += statistics.stateChecks
         stateDifferences += statistics.stateDifferences
-        damagedSnapshots += statistics.damagedSnapshots
+        corruptSnapshots += statistics.corruptSnapshots
         entriesReadBack += statistics.entriesReadBack
-        damagedLogReads += statistics.damagedLogReads
+        corruptLogReads += statistics.corruptLogReads
         outdatedLogReads += statistics.outdatedLogReads
     }
 
@@ -221,14 +221,14 @@ package struct Marks: Equatable, Sendable {
         left.rottenBytes += right.rottenBytes
         left.misdirectedWrites += right.misdirectedWrites
         left.lostWrites += right.lostWrites
-        left.damagedSnapshots += right.damagedSnapshots
+        left.corruptSnapshots += right.corruptSnapshots
         left.entriesReadBack += right.entriesReadBack
-        left.damagedLogReads += right.damagedLogReads
+        left.corruptLogReads += right.corruptLogReads
         left.outdatedLogReads += right.outdatedLogReads
         left.acknowledgementsKept += right.acknowledgementsKept
         left.largeClusters += right.largeClusters
         left.lines += right.lines
-        left.severalDamaged += right.severalDamaged
+        left.severalCorrupt += right.severalCorrupt
         left.writesBesideSilentLinks += right.writesBesideSilentLinks
     }
 }

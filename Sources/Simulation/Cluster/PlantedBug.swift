@@ -343,7 +343,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// What has the bug.
     private enum Place {
         case raft(RaftFault)
-        case journal(JournalFault)
+        case wal(WALFault)
         case node(NodeFault)
         /// ``SimulationPlan`` gives the nodes a setting that their machines don't allow.
         case settings
@@ -356,9 +356,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .leaseKeptAfterTransfer: .raft(.leaseKeptAfterTransfer)
         case .commitOlderTermByCounting: .raft(.commitOlderTermByCounting)
         case .jointCountsOneMajority: .raft(.jointCountsOneMajority)
-        case .voteLostOnRecycle: .journal(.voteLostOnRecycle)
-        case .rottenTakenForTorn: .journal(.rottenTakenForTorn)
-        case .checkpointForgetsTruncation: .journal(.checkpointForgetsTruncation)
+        case .voteLostOnRecycle: .wal(.voteLostOnRecycle)
+        case .rottenTakenForTorn: .wal(.rottenTakenForTorn)
+        case .checkpointForgetsTruncation: .wal(.checkpointForgetsTruncation)
         case .notDoneForCommitted: .node(.notDoneForCommitted)
         case .readBeforeOwnWrite: .node(.readBeforeOwnWrite)
         case .runWakesNobody: .node(.runWakesNobody)
@@ -482,8 +482,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         if case .raft(let fault) = place { fault } else { nil }
     }
 
-    package var journalFault: JournalFault? {
-        if case .journal(let fault) = place { fault } else { nil }
+    package var walFault: WALFault? {
+        if case .wal(let fault) = place { fault } else { nil }
     }
 
     package var nodeFault: NodeFault? {

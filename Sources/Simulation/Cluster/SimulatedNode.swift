@@ -6,19 +6,19 @@ struct SimulatedNode {
     let address: Address
     let clientAddress: Address
     var clock: VirtualClock
-    /// The journals' folders, one for each loop, and at the end the folder of the identity file.
+    /// The WALs' directories, one for each loop, and at the end the directory of the identity file.
     var disks: [VirtualDisk]
     /// Copies of the disks: one that is five to ten seconds old, and a newer one.
     var oldDisks: [VirtualDisk] = []
     var newerDisks: [VirtualDisk] = []
     var copiedAt: UInt64 = 0
     /// The highest that the release on the machine knows.
-    var applyLevel = ApplyLevel.newest
+    var featureVersion = FeatureVersion.newest
     var process: SimulatedProcess?
     /// The identity under which a process last ran here.
     var lastID: NodeID?
-    /// The hash of the directory that the node went by last.
-    var followedDirectory: UInt64 = 0
+    /// The hash of the metadata that the node went by last.
+    var followedMetadata: UInt64 = 0
     /// Raised when a process starts or ends; events of an earlier life are stale.
     var life: UInt32 = 0
     var isPaused = false

@@ -11,20 +11,20 @@ import Topology
 final class SimulatedProcess {
     let nodeID: NodeID
     let loops: [LoopHost]
-    let home: HomeHost
+    let controlPlane: ControlPlaneHost
     var links: [LinkState] = []
     /// By disk: a read at which the snapshot thread is stalled, and what has completed behind it.
     var stalledReads = SortedMap<Int, (read: DiskOperation, later: [SnapshotOutcome])>()
     /// What the node shows the others of the starts of its process.
     var starts = StartHistory()
 
-    /// The lowest apply level that others must know for a link.
-    var clusterLevel: UInt16 { loops[0].core.clusterLevel }
+    /// The lowest feature version that others must know for a link.
+    var clusterFeatureVersion: UInt16 { loops[0].core.clusterFeatureVersion }
 
-    init(nodeID: NodeID, loops: [LoopHost], home: HomeHost) {
+    init(nodeID: NodeID, loops: [LoopHost], controlPlane: ControlPlaneHost) {
         self.nodeID = nodeID
         self.loops = loops
-        self.home = home
+        self.controlPlane = controlPlane
     }
 }
 
@@ -44,11 +44,11 @@ final class LoopHost {
     init(_ core: consuming LoopCore) { self.core = core }
 }
 
-/// The home core of a process; in a class so that it can be changed in place.
-final class HomeHost {
-    var core: HomeCore
+/// The control plane of a process; in a class so that it can be changed in place.
+final class ControlPlaneHost {
+    var core: ControlPlaneCore
 
-    init(_ core: consuming HomeCore) { self.core = core }
+    init(_ core: consuming ControlPlaneCore) { self.core = core }
 }
 
 /// A client's connection at the node's end.

@@ -14,8 +14,8 @@ package struct SimulationPlan: Sendable {
     /// A machine gets another release.
     package struct Upgrade: Sendable {
         package var node: Int
-        /// The highest apply level that it knows.
-        package var level: UInt16
+        /// The highest feature version that it knows.
+        package var featureVersion: UInt16
         /// Counted from when the cluster is formed.
         package var time: UInt64
     }
@@ -35,7 +35,7 @@ package struct SimulationPlan: Sendable {
     /// How many nodes are in the list of seeds; the others join.
     package var seedNodeCount: Int
     package var durability: Durability
-    /// Whether the directory's voters change during the run.
+    /// Whether the metadata group's voters change during the run.
     package var changesMembers: Bool
     package var raft: RaftSettings
     /// By node, in runs whose nodes are configured differently; else empty.
@@ -70,8 +70,8 @@ package struct SimulationPlan: Sendable {
     package var machineStops: [MachineStop] = []
     /// Whether the last write of the run has to do without the links between nodes.
     package var endsWithSilentLinks = false
-    /// Whether nodes crash while the cluster is founded.
-    package var troublesFounding: Bool
+    /// Whether nodes crash while the cluster is bootstrapped.
+    package var troublesBootstrap: Bool
     /// When a majority of the nodes loses its disks for good, counted from when the cluster is
     /// formed: then only what is answered is judged.
     package var lossOfMajority: UInt64?
@@ -218,7 +218,7 @@ package struct SimulationPlan: Sendable {
                     kind: kinds[number < Self.kindCount ? number : generator.below(kinds.count)],
                     time: .seconds(1) + UInt64(number) * share + generator.time(in: 0...share)))
         }
-        troublesFounding = generator.chance(percent: 40)
+        troublesBootstrap = generator.chance(percent: 40)
         if generator.chance(percent: 4) {
             lossOfMajority = generator.time(in: .seconds(10)...(.seconds(22)))
         }
@@ -263,7 +263,7 @@ package struct SimulationPlan: Sendable {
 
     private mutating func adapt(to drawn: [Feature], _ generator: inout SeededGenerator) {
         features = drawn
-        (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
+        (plainDatabaseZero, upgrades, troublesBootstrap) = (.whole(0), [], false)
         (lossOfMajority, endsWithSilentLinks) = (nil, false)
         partByteCount = max(partByteCount, 400)
         if drawn.contains(.fullMemory) {
@@ -284,7 +284,7 @@ package struct SimulationPlan: Sendable {
     private mutating func adaptToDrills(_ generator: inout SeededGenerator) {
         nodeTimings = (0..<nodeCount).map { _ in NodeTiming(among: [300, 300, 2_000], &generator) }
         (kinds, faults, upgrades, machineStops) = ([], [], [], [])
-        (troublesFounding, changesMembers, lossOfMajority) = (false, false, nil)
+        (troublesBootstrap, changesMembers, lossOfMajority) = (false, false, nil)
         (parkMilliseconds, unknownMilliseconds) = (1_000, 5_000)
         plainDatabaseZero = .whole(0)
         diskSpeed.stallPercent = 0
@@ -329,7 +329,7 @@ package struct SimulationPlan: Sendable {
     }
 
     private mutating func adaptToSpreadKeys() {
-        (plainDatabaseZero, upgrades, troublesFounding) = (.whole(0), [], false)
+        (plainDatabaseZero, upgrades, troublesBootstrap) = (.whole(0), [], false)
         // That write needs a client of the cluster port.
         endsWithSilentLinks = false
         partitionKinds = [.transactions, .several, .transactions] + partitionKinds
@@ -346,7 +346,7 @@ package struct SimulationPlan: Sendable {
     }
 
     private mutating func adaptToCapture() {
-        (upgrades, troublesFounding, lossOfMajority, endsWithSilentLinks) = ([], false, nil, false)
+        (upgrades, troublesBootstrap, lossOfMajority, endsWithSilentLinks) = ([], false, nil, false)
         partByteCount = max(partByteCount, 400)
         if !hasSpreadKeys { plainDatabaseZero = .sharded }
     }
@@ -357,10 +357,10 @@ package struct SimulationPlan: Sendable {
         nodeCount = generator.number(in: 5...7)
         replicationFactor = 3
         shardCount = generator.number(in: 5...9)
-        growth = GrowthPlan(nodeCount: nodeCount, founderCount: seedNodeCount, &generator)
+        growth = GrowthPlan(nodeCount: nodeCount, initialMemberCount: seedNodeCount, &generator)
         driftPartsPerMillion = (0..<nodeCount).map { driftPartsPerMillion[$0 % 3] }
         wallOffsetMilliseconds = (0..<nodeCount).map { wallOffsetMilliseconds[$0 % 3] }
-        troublesFounding = false
+        troublesBootstrap = false
         lossOfMajority = nil
         upgrades = []
         changesMembers = false
@@ -386,7 +386,7 @@ package struct SimulationPlan: Sendable {
     /// A run with little memory and a calm beginning. It has far more data than the others, which goes in larger pieces.
     private mutating func adaptToEviction(_ generator: inout SeededGenerator) {
         memory = MemoryPlan(nodeCount: nodeCount, &generator)
-        troublesFounding = false
+        troublesBootstrap = false
         lossOfMajority = nil
         upgrades = []
         partitionKinds = PartitionKind.allCases
@@ -398,10 +398,10 @@ package struct SimulationPlan: Sendable {
         partByteCount = max(partByteCount, 500)
     }
 
-    /// A shorter run, with a calm beginning, and with more of the faults that cut a node off from a channel's home.
+    /// A shorter run, with a calm beginning, and with more of the faults that cut a node off from a channel's owner.
     private mutating func adaptToMessages(_ generator: inout SeededGenerator) {
         isAboutMessages = true
-        troublesFounding = false
+        troublesBootstrap = false
         lossOfMajority = nil
         upgrades = []
         partitionKinds = PartitionKind.withoutStreams
@@ -424,16 +424,17 @@ package struct SimulationPlan: Sendable {
         let nodes = generator.shuffle(Array(0..<nodeCount))
         for node in nodes.dropLast() {
             time += generator.time(in: .milliseconds(200)...(.seconds(3)))
-            upgrades.append(Upgrade(node: node, level: ApplyLevel.newest, time: time))
+            upgrades.append(Upgrade(node: node, featureVersion: FeatureVersion.newest, time: time))
         }
         if generator.chance(percent: 40) {
-            for level in [ApplyLevel.first, ApplyLevel.newest] {
+            for featureVersion in [FeatureVersion.first, FeatureVersion.newest] {
                 time += generator.time(in: .seconds(1)...(.seconds(3)))
-                upgrades.append(Upgrade(node: nodes[0], level: level, time: time))
+                upgrades.append(Upgrade(node: nodes[0], featureVersion: featureVersion, time: time))
             }
         }
         time += generator.time(in: .milliseconds(200)...(.seconds(3)))
-        upgrades.append(Upgrade(node: nodes[nodeCount - 1], level: ApplyLevel.newest, time: time))
+        upgrades.append(
+            Upgrade(node: nodes[nodeCount - 1], featureVersion: FeatureVersion.newest, time: time))
     }
 
     /// Whole machines are paused, and their clocks with them.

@@ -55,9 +55,9 @@ extension World {
         guard !allowedLosses.isEmpty, let process = nodes[node].process else { return false }
         return process.loops.contains { host in
             host.core.inspect().contains { shown in
-                // In the directory, what was lost may have changed who votes.
+                // In the metadata, what was lost may have changed who votes.
                 shown.group == group
-                    && (group == .directory || !shown.configuration.hasVote(shown.replica))
+                    && (group == .metadata || !shown.configuration.hasVote(shown.replica))
                     && commits.mayHoldLostEntries(
                         group, Member(replica: shown.replica, node: process.nodeID))
             }
@@ -197,36 +197,36 @@ extension World {
                 leaders[report.group] = KnownLeader(term: report.term, node: life.node)
                 leaderChanges.append((report.group, now))
             }
-        case .directory(let state):
-            let (hash, isInDoubt) = (state.stateHash(), isInDoubt(.directory, on: life.node))
-            nodes[life.node].followedDirectory = hash
+        case .metadata(let state):
+            let (hash, isInDoubt) = (state.stateHash(), isInDoubt(.metadata, on: life.node))
+            nodes[life.node].followedMetadata = hash
             if !isInDoubt,
-                let fault = directories.observe(epoch: state.epoch, hash: hash, node: life.node)
+                let fault = metadataHistory.observe(epoch: state.epoch, hash: hash, node: life.node)
             {
                 violate(fault)
             }
-            if isInDoubt == isDirectoryInDoubt ? state.epoch > directory.epoch : !isInDoubt {
-                checkPlacement(from: directory, to: state)
-                checkSlots(from: directory, to: state)
-                noteSpreadRules(from: directory, to: state)
-                (directory, isDirectoryInDoubt) = (state, isInDoubt)
+            if isInDoubt == isMetadataInDoubt ? state.epoch > metadata.epoch : !isInDoubt {
+                checkPlacement(from: metadata, to: state)
+                checkSlots(from: metadata, to: state)
+                noteSpreadRules(from: metadata, to: state)
+                (metadata, isMetadataInDoubt) = (state, isInDoubt)
             }
             if state.isFormed {
                 marks.joinedNodes = max(
-                    marks.joinedNodes, state.nodes.count - state.founders.count)
+                    marks.joinedNodes, state.nodes.count - state.initialMembers.count)
             }
         case .quarantines(let replicas): checkDifferences(replicas, life.node)
         case .contradiction(let node, let text):
             violate("node \(node) has broken a rule of Raft: \(text)")
         case .replicaDropped(let group, let replica): checkDrop(of: replica, group, on: life.node)
-        case .hostDirectory, .currentReplica, .dropReplica, .proposeDirectory, .goOn, .raftDatagram,
-            .changeDirectoryMembers, .transferLeadership,
+        case .hostMetadata, .currentReplica, .dropReplica, .proposeMetadata, .goOn, .raftDatagram,
+            .changeMetadataMembers, .transferLeadership,
             .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
             .continueApplying,
             .continueInBackground,
-            .changeDirectory, .usersAreCurrent, .isolation, .parametersChanged, .parametersRefused,
+            .changeMetadata, .usersAreCurrent, .isolation, .parametersChanged, .parametersRefused,
             .formerPeers,
-            .formerDirectory, .condition,
+            .formerMetadata, .condition,
             .activity:
             break
         }
@@ -234,8 +234,8 @@ extension World {
 
     /// Whether every shard has a leader that is up.
     var isFormed: Bool {
-        directory.isFormed
-            && directory.shards.keys.allSatisfy { group in
+        metadata.isFormed
+            && metadata.shards.keys.allSatisfy { group in
                 leaders[group].map { nodes[$0.node].process != nil } ?? false
             }
     }
@@ -244,14 +244,14 @@ extension World {
 
     /// How the replicas of some group differ. Once all is quiet, it must be `nil`.
     func divergence() -> String? {
-        for (group, shard) in directory.shards {
+        for (group, shard) in metadata.shards {
             if let found = divergence(of: group, on: shard.replicas.map(\.node)) { return found }
         }
-        if let found = divergence(of: .directory, on: directory.nodes.keys) ?? slotDivergence {
+        if let found = divergence(of: .metadata, on: metadata.nodes.keys) ?? slotDivergence {
             return found
         }
-        let members = nodes.filter { $0.process.map { directory.nodes[$0.nodeID] != nil } ?? false }
-        return members.first { $0.followedDirectory != members[0].followedDirectory }.map {
+        let members = nodes.filter { $0.process.map { metadata.nodes[$0.nodeID] != nil } ?? false }
+        return members.first { $0.followedMetadata != members[0].followedMetadata }.map {
             "nodes \(members[0].index + 1) and \($0.index + 1) go by different directories"
         }
     }
@@ -260,7 +260,7 @@ extension World {
     private func shrinkage(_ report: GroupStatus) -> String? {
         // In periodic mode shards may have to go on without a lost node.
         guard plan.durability == .sync, report.isSettled,
-            let shard = directory.shards[report.group],
+            let shard = metadata.shards[report.group],
             report.configuration.voters.count < shard.replicas.count,
             report.term >= leaders[report.group]?.term ?? .zero
         else { return nil }

@@ -3,7 +3,7 @@ import Primitives
 import Topology
 import Workloads
 
-/// What goes on in any cluster besides its clients' requests: leaderships move, the directory's
+/// What goes on in any cluster besides its clients' requests: leaderships move, the metadata's
 /// members change, and things are written to it.
 extension World {
     func runErrand() {
@@ -19,7 +19,7 @@ extension World {
         case 7 where !plan.isAboutSplits: spoilSomeReplica()
         // The scripts of a family's clients must run to their end.
         case 8 where family == nil: changeScriptWorkLimit()
-        default: writeToDirectory()
+        default: writeToMetadata()
         }
     }
 
@@ -33,53 +33,54 @@ extension World {
 
     /// Changes who votes in group 0: between two members and all of them.
     func changeMembers() {
-        guard plan.changesMembers, loss == nil, let leader = leaders[.directory] else { return }
+        guard plan.changesMembers, loss == nil, let leader = leaders[.metadata] else { return }
         // A paused leader would make the change later, perhaps after one of the remaining voters has lost its disk.
         guard !nodes[leader.node].isPaused else { return }
-        let members = random.shuffle(directory.nodes.values.map(\.directoryMember))
+        let members = random.shuffle(metadata.nodes.values.map(\.metadataMember))
         guard members.count >= 3 else { return }
         let count = random.number(in: members.count / 2 + 1...members.count)
         // Learners with entries that the voters have lost in a power cut are about to be quarantined. Nodes give them no
         // vote, since they never acknowledge an entry of the leader's term.
         if plan.durability == .periodic {
-            let commitIndexes = nodes.indices.map { directoryReplica(on: $0)?.commitIndex ?? .zero }
+            let commitIndexes = nodes.indices.map { metadataReplica(on: $0)?.commitIndex ?? .zero }
             guard commitIndexes.max() == commitIndexes[leader.node],
-                !members[..<count].contains(where: { commits.holdsLostEntries(.directory, $0) })
+                !members[..<count].contains(where: { commits.holdsLostEntries(.metadata, $0) })
             else { return }
         }
         post(
-            .changeDirectoryMembers(
+            .changeMetadataMembers(
                 voters: Array(members[..<count]), learners: Array(members[count...])),
             to: leader.node)
     }
 
-    /// Proposes a preferred leader on every node that may lead the directory; those that don't lead it drop
+    /// Proposes a preferred leader on every node that may lead the metadata; those that don't lead it drop
     /// it.
-    func writeToDirectory() {
-        guard let group = directory.shards.keys.first, let shard = directory.shards[group] else {
+    func writeToMetadata() {
+        guard let group = metadata.shards.keys.first, let shard = metadata.shards[group] else {
             return
         }
         let node = random.choice(of: shard.replicas).node
-        let command = DirectoryCommand.setPreferredLeaders([
+        let command = MetadataCommand.setPreferredLeaders([
             PreferredLeader(shard: group, node: node)
         ])
-        for index in nodes.indices { post(.proposeDirectory(command), to: index) }
+        for index in nodes.indices { post(.proposeMetadata(command), to: index) }
     }
 
     /// Nodes hear of it at different places of their shards' logs.
     func changeScriptWorkLimit() {
         let limit = random.choice(of: ScriptDrawer.workLimits)
-        guard let node = directory.nodes.keys.first else { return }
+        guard let node = metadata.nodes.keys.first else { return }
         let change = ParameterChange(
             node: node, mark: ParameterChangeMark(process: now, number: 1),
             values: [ParameterValue("script-work-limit", "\(limit)")])
-        for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
+        for index in nodes.indices { post(.proposeMetadata(.setParameters(change)), to: index) }
     }
 
     func post(_ message: CoreMessage, to node: Int) {
         guard nodes[node].process != nil else { return }
         schedule(
-            .post(life(of: node), message, from: .home, to: .loop(0)), after: .microseconds(5))
+            .post(life(of: node), message, from: .controlPlane, to: .loop(0)),
+            after: .microseconds(5))
     }
 
     /// Checks regularly what no event shows by itself.

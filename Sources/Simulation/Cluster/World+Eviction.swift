@@ -76,7 +76,7 @@ extension World {
         let isCalm =
             cache?.isCalm
             ?? (plan.isCalm && mixed?.isWorking == true && used.node > bound.limitByteCounts[node]
-                && !directory.spreadRules.isChanging)
+                && !metadata.spreadRules.isChanging)
         memoryBound?.note(used, on: node, isCalm: isCalm, at: now)
         if used.node > bound.limitByteCounts[node] * 3 / 4 { cache?.marks[.fullNode] = 1 }
         if used.quota > bound.quotaByteCount / 2 { cache?.marks[.fullQuota] = 1 }

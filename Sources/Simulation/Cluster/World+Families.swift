@@ -23,17 +23,17 @@ extension World {
         for effect in effects { perform(effect) }
     }
 
-    /// Whether all nodes are members at the newest level, and no replica is moving.
+    /// Whether all nodes are members at the newest feature version, and no replica is moving.
     var isWhole: Bool {
-        isFormed && !isMoving && unraisedLevel == nil
+        isFormed && !isMoving && unraisedFeatureVersion == nil
             && nodes.allSatisfy { node in
-                node.isGone || node.process.map { directory.nodes[$0.nodeID] != nil } ?? false
+                node.isGone || node.process.map { metadata.nodes[$0.nodeID] != nil } ?? false
             }
     }
 
     /// A registered node refuses `CONFIG SET` until it has received the metadata.
     var acceptsConfiguration: Bool {
-        isWhole && nodes.allSatisfy { $0.process?.home.core.directory.isCreated != false }
+        isWhole && nodes.allSatisfy { $0.process?.controlPlane.core.metadata.isCreated != false }
     }
 
     func wait(until isReached: () -> Bool, _ complaint: @autoclosure () -> String) -> Bool {

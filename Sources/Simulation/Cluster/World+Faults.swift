@@ -23,7 +23,7 @@ extension World {
             for node in someNodes(upTo: nodes.count) { cutPowerForAWhile(node) }
         case .powerCutOfAll: for node in nodes.indices { cutPowerForAWhile(node) }
         case .powerCutOfVoters:
-            for _ in 0..<random.choice(of: [1, 5, 40]) { writeToDirectory() }
+            for _ in 0..<random.choice(of: [1, 5, 40]) { writeToMetadata() }
             schedule(
                 .step(.powerCutOfVoters),
                 after: random.time(in: .milliseconds(5)...(.milliseconds(150))))
@@ -55,7 +55,7 @@ extension World {
         case .lagThenPowerCut: lagThenCutPower()
         case .expiryThenReboot: expireThenReboot()
         case .lateSnapshot: receiverOfLateSnapshot = makeFollowerLag()
-        case .bitRot, .misdirectedWrite, .lostWrite: damageDisks(kind)
+        case .bitRot, .misdirectedWrite, .lostWrite: corruptDisks(kind)
         }
     }
 
@@ -74,7 +74,7 @@ extension World {
         case .giveUpCopy(let node, let id): giveUpCopy(node, id)
         case .endOfBurst:
             if now >= burstUntil, !isHealed { workload.pace = .steady(meanPause: calmPause) }
-        case .install(let node, let level): install(node, level: level)
+        case .install(let node, let featureVersion): install(node, featureVersion: featureVersion)
         case .growth(let event): perform(event)
         case .keep(let node): request(.keep(node))
         case .beginSplit(let trouble): beginSplit(meeting: trouble)
@@ -85,7 +85,7 @@ extension World {
         case .loseReplica(let group):
             if mayLose, let lost = someReplica(where: { $0.group == group }) { quarantine([lost]) }
         case .crash, .powerCut, .isolate, .deafen, .split, .hunt, .transfer, .stallDisks,
-            .rebootAll, .loseMajority, .damage, .restoreCopy, .stopMachine,
+            .rebootAll, .loseMajority, .corruption, .restoreCopy, .stopMachine,
             .powerCutOfVoters:
             // After the end of the faults no new trouble begins.
             if !isHealed { performTrouble(step) }
@@ -97,7 +97,7 @@ extension World {
         case .crash(let node): crashForAWhile(node)
         case .powerCut(let node): cutPowerForAWhile(node)
         case .powerCutOfVoters:
-            let voters = leaderStatuses[.directory]?.configuration.voters.map(\.node) ?? []
+            let voters = leaderStatuses[.metadata]?.configuration.voters.map(\.node) ?? []
             for node in nodes.indices
             where nodes[node].lastID.map(voters.contains) == true && !nodes[node].isGone {
                 cutPower(node, losing: .everything)
@@ -112,7 +112,7 @@ extension World {
         case .stallDisks(let time): stallDisks(for: time)
         case .rebootAll: rebootAll()
         case .loseMajority: loseMajority()
-        case .damage(let kind, let remaining): damageDisks(kind, remaining: remaining)
+        case .corruption(let kind, let remaining): corruptDisks(kind, remaining: remaining)
         case .restoreCopy(let node, let id, let other): restoreCopy(node, id, cutOff: other)
         case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install,
             .growth, .keep, .beginSplit, .awaitSplit, .loseReplica, .changeSpreadRules,
@@ -439,8 +439,8 @@ extension World {
     /// The nodes of the group's replicas.
     private func members(of group: GroupID) -> [Int] {
         let ids =
-            group == .directory
-            ? directory.nodes.keys : directory.shards[group]?.replicas.map(\.node) ?? []
+            group == .metadata
+            ? metadata.nodes.keys : metadata.shards[group]?.replicas.map(\.node) ?? []
         return nodes.indices.filter { node in
             nodes[node].process.map { ids.contains($0.nodeID) } ?? false
         }
@@ -461,7 +461,8 @@ extension World {
         for loop in process.loops.indices {
             schedule(
                 .post(
-                    life(of: node), .transferLeadership(group, to: successor.nodeID), from: .home,
+                    life(of: node), .transferLeadership(group, to: successor.nodeID),
+                    from: .controlPlane,
                     to: .loop(loop)), after: .microseconds(5))
         }
     }

@@ -4,7 +4,7 @@ import Primitives
 import Topology
 
 /// A permanent loss that the cluster must repair: replicas that their nodes may not use any more, those of
-/// nodes whose disks are damaged, or a node whose disks are gone. There is one at a time, so that each group keeps
+/// nodes whose disks are corrupt, or a node whose disks are gone. There is one at a time, so that each group keeps
 /// a majority.
 enum Loss: Equatable, Sendable {
     case replicas([HostedReplica])
@@ -14,7 +14,7 @@ enum Loss: Equatable, Sendable {
     case departure(NodeID)
     /// A replica whose state was changed without its knowledge.
     case spoilt(ReplicaID, of: GroupID)
-    case damage([DamagedNode])
+    case corruption([CorruptNode])
 }
 
 extension World {
@@ -25,20 +25,20 @@ extension World {
     /// has to give it up.
     private var mayLoseDisks: Bool {
         guard plan.lossOfMajority == nil, loss == nil, !isHealed,
-            directory.isFormed, directory.departures.isEmpty,
+            metadata.isFormed, metadata.departures.isEmpty,
             nodes.allSatisfy({ $0.forgotSince == nil }),
-            let voters = leaderStatuses[.directory], voters.isSettled
+            let voters = leaderStatuses[.metadata], voters.isSettled
         else { return false }
         // The status may predate a change that leaves no voter to spare.
-        let newest = nodes.indices.compactMap(directoryReplica)
+        let newest = nodes.indices.compactMap(metadataReplica)
             .max { $0.configurationIndex < $1.configurationIndex }
         return voters.configuration.voters.count >= 3
             && newest?.configuration == voters.configuration
-            && directory.shards.values.allSatisfy { !$0.isMoving && $0.replicas.count >= 3 }
+            && metadata.shards.values.allSatisfy { !$0.isMoving && $0.replicas.count >= 3 }
     }
 
-    func directoryReplica(on node: Int) -> GroupInspection? {
-        nodes[node].process?.loops.first?.core.inspect().first { $0.group == .directory }
+    func metadataReplica(on node: Int) -> GroupInspection? {
+        nodes[node].process?.loops.first?.core.inspect().first { $0.group == .metadata }
     }
 
     /// Makes random replicas unusable: of each group no more than the others can replace.
@@ -74,13 +74,13 @@ extension World {
     /// How many replicas a group can lose and go on.
     func spareCount(of group: GroupID) -> Int {
         let voterCount =
-            group == .directory
+            group == .metadata
             ? leaderStatuses[group]?.configuration.voters.count
-            : directory.shards[group]?.replicas.count
+            : metadata.shards[group]?.replicas.count
         return ((voterCount ?? 1) - 1) / 2
     }
 
-    /// A random replica of this machine or a random one, with the machine and the loop: one that the directory knows, and
+    /// A random replica of this machine or a random one, with the machine and the loop: one that the metadata knows, and
     /// of which `condition` holds.
     func someReplica(
         on machine: Int? = nil, where condition: (GroupInspection) -> Bool
@@ -99,11 +99,11 @@ extension World {
         return hosted.isEmpty ? nil : random.choice(of: hosted)
     }
 
-    /// Whether the replica is the one that the directory knows; otherwise its loss may be one too many.
+    /// Whether the replica is the one that the metadata knows; otherwise its loss may be one too many.
     func isMember(_ shown: GroupInspection, _ node: NodeID) -> Bool {
-        shown.group == .directory
-            ? directory.nodes[node]?.directoryReplica == shown.replica
-            : directory.shards[shown.group]?.replicas.contains { $0.replica == shown.replica }
+        shown.group == .metadata
+            ? metadata.nodes[node]?.metadataReplica == shown.replica
+            : metadata.shards[shown.group]?.replicas.contains { $0.replica == shown.replica }
                 ?? false
     }
 
@@ -120,7 +120,7 @@ extension World {
 
     private func replaceableNode(on machine: Int) -> NodeID? {
         guard hasSeeds(besides: machine), let id = nodes[machine].lastID else { return nil }
-        return directory.nodes[id] == nil ? nil : id
+        return metadata.nodes[id] == nil ? nil : id
     }
 
     private func emptyDisks(_ node: Int, _ id: NodeID) {
@@ -152,7 +152,7 @@ extension World {
     /// comes back with the copy, while the third one, which alone knows them, is cut off.
     func prepareOldCopy(_ node: Int) {
         guard plan.durability == .sync, let id = replaceableNode(on: node) else { return }
-        let shards = directory.shards.values.filter { $0.replica(on: id) != nil }
+        let shards = metadata.shards.values.filter { $0.replica(on: id) != nil }
         guard nodes[node].oldDisks.last?.read(SimulatedNode.identityFile) != nil, !shards.isEmpty
         else { return }
         let members = random.choice(of: shards).replicas.map(\.node)
@@ -166,7 +166,7 @@ extension World {
     }
 
     func restoreCopy(_ node: Int, _ id: NodeID, cutOff other: Int) {
-        // The directory's membership may have changed meanwhile.
+        // The metadata group's membership may have changed meanwhile.
         guard mayLose, replaceableNode(on: node) == id, isCopyRefused(of: node, id, cutOff: other)
         else { return }
         loss = .node(id, machine: node)
@@ -225,8 +225,8 @@ extension World {
     /// Replaces a node that has shards by one that has none.
     func replaceSomeNode() {
         guard mayLose else { return }
-        let others = directory.nodes.keys.filter { node in
-            directory.shards.values.contains { $0.replica(on: node) != nil }
+        let others = metadata.nodes.keys.filter { node in
+            metadata.shards.values.contains { $0.replica(on: node) != nil }
                 && nodes.contains { $0.lastID == node && hasSeeds(besides: $0.index) }
         }
         guard let spare, !others.isEmpty else { return }
@@ -237,17 +237,17 @@ extension World {
 
     /// A running node without shards.
     private var spare: NodeID? {
-        directory.nodes.keys.first { node in
+        metadata.nodes.keys.first { node in
             nodes.contains { $0.process?.nodeID == node }
-                && directory.shards.values.allSatisfy { $0.replica(on: node) == nil }
+                && metadata.shards.values.allSatisfy { $0.replica(on: node) == nil }
         }
     }
 
     /// A request that seemed lost may have given two nodes the same successor. The second would wait for `cluster.join-delay`.
     private func replaceTakenSuccessors() {
-        for (node, departure) in directory.departures {
+        for (node, departure) in metadata.departures {
             guard let successor = departure.successor, let spare,
-                directory.shards.values.contains(where: {
+                metadata.shards.values.contains(where: {
                     !$0.isMoving && $0.replica(on: node) != nil && $0.replica(on: successor) != nil
                 })
             else { continue }
@@ -255,11 +255,11 @@ extension World {
         }
     }
 
-    func request(_ wish: ClusterWish) {
+    func request(_ request: AdminRequest) {
         let running = nodes.indices.filter { nodes[$0].process != nil }
         guard !running.isEmpty else { return }
-        withHome(life(of: random.choice(of: running))) { core, moment, effects in
-            _ = core.request(wish, now: moment, into: &effects)
+        withControlPlane(life(of: random.choice(of: running))) { core, moment, effects in
+            _ = core.request(request, now: moment, into: &effects)
         }
     }
 
@@ -269,7 +269,7 @@ extension World {
         // It is refused while every shard has a leader.
         request(.recover(without: lostNodes.keys))
         guard loss == nil else { return }
-        for (id, machine) in lostNodes where directory.nodes[id] != nil {
+        for (id, machine) in lostNodes where metadata.nodes[id] != nil {
             loss = .node(id, machine: machine)
         }
     }
@@ -287,26 +287,26 @@ extension World {
             marks.rebuilds += lost.count - rest.count
             loss = rest.isEmpty ? nil : .replicas(rest)
         case .node(let id, let machine):
-            if directory.removedNodes.contains(id) {
+            if metadata.removedNodes.contains(id) {
                 marks.replacements += 1
                 loss = nil
             } else if let new = nodes[machine].process?.nodeID, new != id,
-                directory.nodes[new] != nil, directory.departures[id]?.successor == nil
+                metadata.nodes[new] != nil, metadata.departures[id]?.successor == nil
             {
                 request(.replace(id, by: new))
             }
         case .departure(let id):
-            if directory.removedNodes.contains(id) {
+            if metadata.removedNodes.contains(id) {
                 marks.replacements += 1
                 loss = nil
-            } else if directory.departures[id] == nil {
+            } else if metadata.departures[id] == nil {
                 // The request was lost on its way.
                 loss = nil
             }
         case .spoilt(_, let group): if isSpoilOver(of: group) { loss = nil }
-        case .damage(let damaged):
-            let rest = damaged.filter { !isMended($0) }
-            loss = rest.isEmpty ? nil : .damage(rest)
+        case .corruption(let corrupt):
+            let rest = corrupt.filter { !isMended($0) }
+            loss = rest.isEmpty ? nil : .corruption(rest)
         case nil: break
         }
     }
@@ -315,11 +315,11 @@ extension World {
         guard let status = leaderStatuses[group], status.isSettled,
             !status.configuration.members.contains(where: { $0.replica == replica })
         else { return false }
-        if group == .directory {
-            let new = directory.nodes[node]?.directoryMember
+        if group == .metadata {
+            let new = metadata.nodes[node]?.metadataMember
             return new.map { status.configuration.members.contains($0) } ?? true
         }
-        return directory.shards[group].map { !$0.isMoving && !$0.names(replica) } ?? false
+        return metadata.shards[group].map { !$0.isMoving && !$0.names(replica) } ?? false
     }
 
     /// Whether the process ended before the quarantine was on disk. Nothing was really lost, so the replica
@@ -335,7 +335,7 @@ extension World {
 
     /// Which replicas are moving, and how far they are.
     var movesText: String {
-        let groups = directory.shards.values.filter(\.isMoving).map {
+        let groups = metadata.shards.values.filter(\.isMoving).map {
             "shard \($0.id) from \($0.replicas) to \($0.target)"
         }
         let statuses = leaderStatuses.map { group, status in
@@ -343,13 +343,13 @@ extension World {
                 + (status.isSettled ? "settled" : "changing")
         }
         return
-            "\(loss.map { "\($0)" } ?? "no loss is open"); leaving \(directory.departures.keys) for "
-            + "\(directory.departures.values.map(\.successor)); \(groups); splitting \(directory.splits.keys); leaders say \(statuses)"
+            "\(loss.map { "\($0)" } ?? "no loss is open"); leaving \(metadata.departures.keys) for "
+            + "\(metadata.departures.values.map(\.successor)); \(groups); splitting \(metadata.splits.keys); leaders say \(statuses)"
     }
 
     /// Whether any replica still has to reach another node.
     var isMoving: Bool {
-        loss != nil || !directory.departures.isEmpty || !directory.splits.isEmpty
-            || directory.shards.values.contains { $0.isMoving }
+        loss != nil || !metadata.departures.isEmpty || !metadata.splits.isEmpty
+            || metadata.shards.values.contains { $0.isMoving }
     }
 }

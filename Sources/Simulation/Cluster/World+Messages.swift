@@ -8,7 +8,7 @@ extension World {
         client < baseClientCount ? nil : messages
     }
 
-    /// Runs from the founding to the end, and judges.
+    /// Runs from the bootstrap to the end, and judges.
     func live(with messages: MessageWorkload) {
         guard wait(until: { acceptsConfiguration }, "not all nodes have joined"),
             inspect([["CONFIG", "SET", "notify-keyspace-events", "KEA"]], messages) != nil
@@ -76,7 +76,7 @@ extension World {
         messages?.burstUntil = now + UInt64(count) * .milliseconds(400)
         for _ in 0..<count {
             run(until: now + .milliseconds(200))
-            let group = random.choice(of: directory.shards.keys)
+            let group = random.choice(of: metadata.shards.keys)
             if let leader = leaders[group], let target = otherMember(of: group, than: leader.node) {
                 transfer(group, from: leader.node, to: target)
             }
@@ -131,7 +131,7 @@ extension World {
     private func leaderChangeTimes(_ subject: String) -> [UInt64] {
         let name = [UInt8].ascii(subject)
         let wholeSlot = subject.hasPrefix("w") ? DatabaseID.whole(1).slot : nil
-        let shard = directory.slotTable.range(of: wholeSlot ?? SlotID(key: name.span))?.shard
+        let shard = metadata.slotTable.range(of: wholeSlot ?? SlotID(key: name.span))?.shard
         return leaderChanges.filter { $0.group == shard }.map(\.time)
     }
 }

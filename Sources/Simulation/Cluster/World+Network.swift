@@ -39,7 +39,7 @@ extension World {
         let source = nodes[sender].address
         trace.record(
             .datagram, at: now, host: receiver, UInt64(sender), UInt64(crc32c(bytes.span)))
-        withHome(life(of: receiver)) { core, moment, effects in
+        withControlPlane(life(of: receiver)) { core, moment, effects in
             core.datagramReceived(bytes, from: source, now: moment, into: &effects)
         }
     }
@@ -105,14 +105,14 @@ extension World {
         }
         guard isReached, !isRefused, let acceptor = nodes[peer].process,
             acceptor.nodeID == process.links[index].peer.node,
-            acceptor.clusterLevel <= nodes[life.node].applyLevel,
-            process.clusterLevel <= nodes[peer].applyLevel
+            acceptor.clusterFeatureVersion <= nodes[life.node].featureVersion,
+            process.clusterFeatureVersion <= nodes[peer].featureVersion
         else {
             let pause = random.time(in: .milliseconds(50)...(.milliseconds(300)))
             return dialLater(life, index, after: pause)
         }
         var admission = Admission.undecided
-        withHome(self.life(of: peer)) { core, moment, effects in
+        withControlPlane(self.life(of: peer)) { core, moment, effects in
             admission = core.admit(
                 process.nodeID, starts: process.starts, now: moment, into: &effects)
         }
@@ -121,7 +121,7 @@ extension World {
         case .undecided: return dialLater(life, index, after: .milliseconds(1))
         case .refused(let reason):
             if reason == .oldCopy {
-                withHome(life) { core, moment, effects in
+                withControlPlane(life) { core, moment, effects in
                     core.refused(by: acceptor.nodeID, now: moment, into: &effects)
                 }
             }
@@ -149,19 +149,22 @@ extension World {
     }
 
     private func endLink(from node: NodeID, _ start: ProcessStart, _ life: NodeLife) {
-        withHome(life) { core, moment, _ in core.linkEnded(from: node, start, now: moment.boot) }
+        withControlPlane(life) { core, moment, _ in
+            core.linkEnded(from: node, start, now: moment.boot)
+        }
     }
 
     private func changeLink(_ link: LinkState, isUp: Bool, _ life: NodeLife) {
-        let peerLevel = link.peerIndex.map { nodes[$0].applyLevel } ?? ApplyLevel.first
-        let level = min(nodes[life.node].applyLevel, peerLevel)
+        let peerFeatureVersion =
+            link.peerIndex.map { nodes[$0].featureVersion } ?? FeatureVersion.first
+        let featureVersion = min(nodes[life.node].featureVersion, peerFeatureVersion)
         withLoop(life, link.loop) { core, moment in
             core.linkChanged(
-                link.peer.node, link.kind, isUp: isUp, applyLevel: level, now: moment)
+                link.peer.node, link.kind, isUp: isUp, featureVersion: featureVersion, now: moment)
         }
         guard isUp, link.loop == 0, link.kind == .consensus else { return }
-        withHome(life) { core, moment, effects in
-            core.linkUp(link.peer.node, applyLevel: level, now: moment, into: &effects)
+        withControlPlane(life) { core, moment, effects in
+            core.linkUp(link.peer.node, featureVersion: featureVersion, now: moment, into: &effects)
         }
     }
 
@@ -217,8 +220,8 @@ extension World {
         trace.record(
             .frame, at: now, host: life.node, sender.rawValue,
             UInt64(crc32c(frame.body.span)) << 8 | UInt64(frame.type.rawValue))
-        if frame.type == .home {
-            withHome(life) { core, moment, effects in
+        if frame.type == .controlPlane {
+            withControlPlane(life) { core, moment, effects in
                 core.frameReceived(from: sender, body: frame.body, now: moment, into: &effects)
             }
         } else {

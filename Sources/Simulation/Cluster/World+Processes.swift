@@ -26,7 +26,7 @@ extension World {
             try boot(node, life)
         } catch let failure as IdentityError {
             violate("node \(node + 1) can't use its identity file: \(failure)")
-        } catch let failure as JournalError {
+        } catch let failure as WALError {
             violate("node \(node + 1) can't recover its journal: \(failure)")
         } catch {
             violate("node \(node + 1) can't start: \(error)")
@@ -36,20 +36,20 @@ extension World {
     private func boot(_ node: Int, _ life: NodeLife) throws {
         let moment = moment(node)
         let identityDisk = nodes[node].disks[nodes[node].identityDisk]
-        let home = HomeHost(
-            try HomeCore(
-                settings: homeSettings(node),
+        let controlPlane = ControlPlaneHost(
+            try ControlPlaneCore(
+                settings: controlPlaneSettings(node),
                 identity: identityDisk.read(SimulatedNode.identityFile),
                 newNodeID: NodeID(random.next() | 1), processSeed: random.next(),
-                seed: random.next(), sealer: SimulatedSealer(secret: 0x5EC1), now: moment))
-        let nodeID = home.core.nodeID
+                seed: random.next(), cipher: SimulatedCipher(secret: 0x5EC1), now: moment))
+        let nodeID = controlPlane.core.nodeID
         nodes[node].lastID = nodeID
         var loops: [LoopHost] = []
         for loop in 0..<plan.loopCount {
-            let folder = JournalFolder(disk: nodes[node].disks[loop])
+            let directory = WALDirectory(disk: nodes[node].disks[loop])
             let settings = loopSettings(node, nodeID, loop)
-            let recovery = try Journal.recover(
-                from: folder, settings: settings.journal, deferral: .ofShards,
+            let recovery = try WriteAheadLog.recover(
+                from: directory, settings: settings.wal, deferral: .ofShards,
                 bootID: nodes[node].clock.bootID,
                 seed: random.next(), now: moment)
             if recovery.report.cut != nil { marks.tornTails += 1 }
@@ -57,7 +57,7 @@ extension World {
             checkPromises(of: nodeID, recovery.groups)
             let found = recovery.groups
             let core = try LoopCore(
-                settings: settings, recovery: recovery, disk: folder,
+                settings: settings, recovery: recovery, disk: directory,
                 bootID: nodes[node].clock.bootID, seed: random.next(), now: moment)
             let host = LoopHost(core)
             checkQuarantines(of: nodeID, on: node, found, host)
@@ -67,21 +67,22 @@ extension World {
         promises.started(nodeID) { group, replica in
             used.contains { $0.group == group && $0.replica == replica }
         }
-        nodes[node].process = SimulatedProcess(nodeID: nodeID, loops: loops, home: home)
-        directories.restart(node: node)
+        nodes[node].process = SimulatedProcess(
+            nodeID: nodeID, loops: loops, controlPlane: controlPlane)
+        metadataHistory.restart(node: node)
         for loop in loops.indices {
             withLoop(life, loop) { core, moment in core.start(now: moment) }
             schedule(
                 .tick(life, loop: loop), after: random.time(in: 0...(.milliseconds(10))))
         }
-        withHome(life) { core, moment, effects in core.start(now: moment, into: &effects) }
-        schedule(.homeTick(life), after: random.time(in: 0...(.milliseconds(50))))
+        withControlPlane(life) { core, moment, effects in core.start(now: moment, into: &effects) }
+        schedule(.controlPlaneTick(life), after: random.time(in: 0...(.milliseconds(50))))
     }
 
-    func homeSettings(_ node: Int) -> HomeSettings {
+    func controlPlaneSettings(_ node: Int) -> ControlPlaneSettings {
         let address = nodes[node].address
         let client = nodes[node].clientAddress
-        var settings = HomeSettings(
+        var settings = ControlPlaneSettings(
             cluster: ClusterSettings(
                 name: "simulated", seeds: nodes[..<plan.seedNodeCount].map(\.address)),
             labels: plan.growth?.labels[node] ?? NodeLabels(),
@@ -95,12 +96,12 @@ extension World {
         settings.minuteMilliseconds = 2_000
         settings.cluster.growth = growthSettings
         settings.firstNodeCount = plan.growth?.firstNodeCount ?? 0
-        settings.awayMilliseconds = 1_500
+        settings.unreachableMilliseconds = 1_500
         // A drill's clients don't reconnect. Other seeds keep the default, and so reach more disconnections.
         if plan.isDrill, !plan.nodeTimings.isEmpty {
             settings.allowForElections(of: plan.nodeTimings[node].electionMilliseconds)
         }
-        settings.applyLevel = nodes[node].applyLevel
+        settings.featureVersion = nodes[node].featureVersion
         settings.fault = bug?.nodeFault
         return settings
     }
@@ -113,10 +114,10 @@ extension World {
     }
 
     private func loopSettings(_ node: Int, _ nodeID: NodeID, _ loop: Int) -> LoopSettings {
-        let journal = JournalSettings(
+        let wal = WALSettings(
             segmentByteCount: plan.segmentByteCount, durability: plan.durability,
-            fault: bug?.journalFault)
-        var settings = LoopSettings(nodeID: nodeID, journal: journal)
+            fault: bug?.walFault)
+        var settings = LoopSettings(nodeID: nodeID, wal: wal)
         settings.loopIndex = loop
         settings.loopCount = plan.loopCount
         settings.durability = plan.durability
@@ -141,10 +142,10 @@ extension World {
         settings.unknownMilliseconds = plan.unknownMilliseconds
         settings.stateCheckMilliseconds = plan.stateCheckMilliseconds
         settings.plainDatabaseZero = plan.plainDatabaseZero
-        settings.applyLevel = nodes[node].applyLevel
+        settings.featureVersion = nodes[node].featureVersion
         if !plan.nodeTimings.isEmpty { plan.nodeTimings[node].apply(to: &settings) }
         settings.tracksHistory = isJudged
-        settings.takesShortWay = takesShortWay
+        settings.takesFastPath = takesFastPath
         settings.compactsRuns = plan.compactsRuns
         settings.batchingLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
         settings.idleMilliseconds = plan.idleMilliseconds
@@ -237,7 +238,7 @@ extension World {
     }
 
     private func isRemoved(_ node: Int) -> Bool {
-        nodes[node].lastID.map { directory.removedNodes.contains($0) } ?? false
+        nodes[node].lastID.map { metadata.removedNodes.contains($0) } ?? false
     }
 
     // MARK: What may be lost
@@ -256,9 +257,9 @@ extension World {
         canonical.allowRewrite()
         commits.allowRewrite()
         stamps.allowRewrite()
-        directories.allowRewrite()
+        metadataHistory.allowRewrite()
         // The nodes tell again what they have.
-        (directory, isDirectoryInDoubt) = (DirectoryState(), true)
+        (metadata, isMetadataInDoubt) = (ClusterMetadata(), true)
     }
 
     /// Takes nodes that have caught up off the list of those that may have forgotten something.

@@ -17,7 +17,7 @@ extension World {
     /// connection with the snapshot recovers first.
     func delaySnapshot(_ name: String, from sender: Int) {
         guard let receiver = receiverOfLateSnapshot, receiver != sender, mayLose,
-            !nodes[receiver].isPaused, case .snapshot(let group, _)? = JournalFile(name: name),
+            !nodes[receiver].isPaused, case .snapshot(let group, _)? = WALFile(name: name),
             let replica = someReplica(on: receiver, where: { $0.group == group })
         else { return }
         receiverOfLateSnapshot = nil

@@ -10,7 +10,7 @@ extension World {
     func spoilSomeReplica() {
         guard mayLose,
             let (node, loop, spoilt) = someReplica(where: {
-                $0.group != .directory && $0.isReady
+                $0.group != .metadata && $0.isReady
             })
         else { return }
         loss = .spoilt(spoilt.replica, of: spoilt.group)
@@ -30,7 +30,7 @@ extension World {
     /// A spoilt leader may have sent a snapshot to one of the others before it was found. Then these two
     /// were the majority, and the third replica was copied from them: all have the key.
     func isSpoilOver(of group: GroupID) -> Bool {
-        guard let shard = directory.shards[group], !shard.isMoving else { return false }
+        guard let shard = metadata.shards[group], !shard.isMoving else { return false }
         var holders = 0
         var shown = 0
         for node in nodes {
@@ -55,8 +55,8 @@ extension World {
         {
             // The comparison may find a learner with lost entries before its next leader does.
             let member = nodes[node].lastID.map { Member(replica: replica.replica, node: $0) }
-            if replica.group == .directory, let member,
-                commits.mayHoldLostEntries(.directory, member)
+            if replica.group == .metadata, let member,
+                commits.mayHoldLostEntries(.metadata, member)
             {
                 continue
             }

@@ -5,14 +5,16 @@ extension World {
     func scheduleUpgrades() {
         for upgrade in plan.upgrades {
             schedule(
-                .step(.install(node: upgrade.node, level: upgrade.level)), after: upgrade.time)
+                .step(.install(node: upgrade.node, featureVersion: upgrade.featureVersion)),
+                after: upgrade.time)
         }
     }
 
-    /// Ends the node's process, and starts one of the release with this level.
-    func install(_ node: Int, level: UInt16) {
-        trace.record(.process, at: now, host: node, UInt64(level), text: "installs another release")
-        nodes[node].applyLevel = level
+    /// Ends the node's process, and starts one of the release with this feature version.
+    func install(_ node: Int, featureVersion: UInt16) {
+        trace.record(
+            .process, at: now, host: node, UInt64(featureVersion), text: "installs another release")
+        nodes[node].featureVersion = featureVersion
         marks.upgrades += 1
         crash(node)
         scheduleStart(node, after: restartDelay())
@@ -25,17 +27,17 @@ extension World {
                 for group in host.core.inspect() where group.isHalted {
                     return violate(
                         "group \(group.group) is halted on node \(node.index + 1), whose release knows level "
-                            + "\(node.applyLevel)")
+                            + "\(node.featureVersion)")
                 }
             }
         }
     }
 
     /// Why the cluster's nodes don't use all that they know, though all run the newest release; `nil`: they do.
-    var unraisedLevel: String? {
+    var unraisedFeatureVersion: String? {
         for (group, status) in leaderStatuses
-        where group != .directory && status.level != ApplyLevel.newest {
-            return "shard \(group) is still at level \(status.level)"
+        where group != .metadata && status.featureVersion != FeatureVersion.newest {
+            return "shard \(group) is still at level \(status.featureVersion)"
         }
         return nil
     }

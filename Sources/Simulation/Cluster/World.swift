@@ -41,9 +41,9 @@ final class World {
     var clientStreams: [StreamID?]
 
     // What is known of the cluster from its own reports.
-    var directory = DirectoryState()
+    var metadata = ClusterMetadata()
     /// Whether it is of a replica that may hold what a majority has lost.
-    var isDirectoryInDoubt = false
+    var isMetadataInDoubt = false
     var leaders = SortedMap<GroupID, KnownLeader>()
     var leaderChanges: [(group: GroupID, time: UInt64)] = []
     /// What the newest leader of each group said last.
@@ -66,7 +66,7 @@ final class World {
     var commits = CommitHistory()
     var majorities = MajorityHistory()
     var stamps = StampHistory()
-    var directories: DirectoryHistory
+    var metadataHistory: MetadataHistory
     var deliveryBound: DeliveryBound
     var memoryBound: MemoryBound?
     var violations: [String] = []
@@ -97,13 +97,13 @@ final class World {
     /// More events than this in a virtual second are a storm; some thousands are usual. A loop that writes snapshots in the
     /// smallest slices has many more.
     private var stormLimit: Int { 100_000 + 40_000 * plan.nodeCount * plan.loopCount }
-    /// See ``LoopSettings/takesShortWay``.
-    var takesShortWay = true
+    /// See ``LoopSettings/takesFastPath``.
+    var takesFastPath = true
 
     init(plan: SimulationPlan, bug: PlantedBug?, isJudged: Bool, traceCapacity: Int) {
         self.plan = plan
         self.bug = bug
-        // After a loss only the checkers know whose directory counts, and the faults go by that one.
+        // After a loss only the checkers know whose metadata counts, and the faults go by that one.
         self.isJudged = isJudged || plan.durability == .periodic
         // What the plan draws and what the run draws must not be the same numbers.
         random = SeededGenerator(seed: plan.seed ^ 0x4D41_5254_4C45_5400)
@@ -119,14 +119,14 @@ final class World {
         let hostCount = plan.nodeCount + clientCount
         paths = Paths(hostCount: hostCount, weather: plan.weather, seed: random.next())
         streams = Streams(seed: random.next())
-        directories = DirectoryHistory(nodeCount: plan.nodeCount)
+        metadataHistory = MetadataHistory(nodeCount: plan.nodeCount)
         clientStreams = Array(repeating: nil, count: clientCount)
         // The slowest packet takes sixteen times the mean.
         deliveryBound = DeliveryBound(inCalm: .milliseconds(60) + 16 * plan.weather.meanExtraDelay)
         let drifts = plan.driftPartsPerMillion
         deliveryBound.driftPartsPerMillion = UInt64((drifts.max() ?? 0) - (drifts.min() ?? 0))
         // A node's clock may be fast.
-        deliveryBound.patienceForHome = .milliseconds(plan.unknownMilliseconds * 95 / 100)
+        deliveryBound.patienceForOwner = .milliseconds(plan.unknownMilliseconds * 95 / 100)
         var clientAddresses: [Address] = []
         for index in 0..<plan.nodeCount {
             let host = "10.0.0.\(index + 1)"
@@ -135,7 +135,7 @@ final class World {
             var disks: [VirtualDisk] = []
             for _ in 0...plan.loopCount {
                 var disk = VirtualDisk(speed: plan.diskSpeed, seed: random.next())
-                disk.failureMarker = JournalFile.suspect.name
+                disk.failureMarker = WALFile.suspect.name
                 disks.append(disk)
             }
             nodes.append(
@@ -148,7 +148,7 @@ final class World {
                         bootID: random.next()),
                     disks: disks))
         }
-        for upgrade in plan.upgrades { nodes[upgrade.node].applyLevel = ApplyLevel.first }
+        for upgrade in plan.upgrades { nodes[upgrade.node].featureVersion = FeatureVersion.first }
         for late in nodes.indices.dropFirst(plan.seedNodeCount) where plan.growth != nil {
             nodes[late].isGone = true
         }
@@ -242,7 +242,7 @@ final class World {
         }
         switch event {
         case .tick(let life, let loop): tick(life, loop)
-        case .homeTick(let life): tickHome(life)
+        case .controlPlaneTick(let life): tickControlPlane(life)
         case .linkIsFree(let life, let loop, let node):
             withLoop(life, loop) { core, moment in core.linkIsFree(to: node, now: moment) }
         case .endTurn(let life, let loop): endTurn(life, loop)
@@ -280,7 +280,7 @@ final class World {
     /// The node whose process must run for the event to be handled.
     private func node(of event: WorldEvent) -> Int? {
         switch event {
-        case .tick(let life, _), .homeTick(let life), .linkIsFree(let life, _, _),
+        case .tick(let life, _), .controlPlaneTick(let life), .linkIsFree(let life, _, _),
             .endTurn(let life, _),
             .post(let life, _, _, _), .relay(let life, _, _, _), .diskDone(let life, _),
             .readResumes(let life, _),
@@ -310,13 +310,14 @@ final class World {
         schedule(.endTurn(life, loop: loop), after: random.time(in: 0...(.microseconds(60))))
     }
 
-    /// Calls `body` with a home core, and carries out what it asks for.
-    func withHome(
-        _ life: NodeLife, _ body: (inout HomeCore, Moment, inout [HomeEffect]) -> Void
+    /// Calls `body` with a control plane, and carries out what it asks for.
+    func withControlPlane(
+        _ life: NodeLife,
+        _ body: (inout ControlPlaneCore, Moment, inout [ControlPlaneEffect]) -> Void
     ) {
         guard let process = process(life) else { return }
-        var effects: [HomeEffect] = []
-        body(&process.home.core, moment(life.node), &effects)
+        var effects: [ControlPlaneEffect] = []
+        body(&process.controlPlane.core, moment(life.node), &effects)
         for effect in effects { perform(effect, life) }
     }
 
@@ -327,11 +328,11 @@ final class World {
         schedule(.tick(life, loop: loop), after: .milliseconds(20))
     }
 
-    private func tickHome(_ life: NodeLife) {
+    private func tickControlPlane(_ life: NodeLife) {
         guard process(life) != nil else { return }
-        withHome(life) { core, moment, effects in core.tick(now: moment, into: &effects) }
+        withControlPlane(life) { core, moment, effects in core.tick(now: moment, into: &effects) }
         copyDisks(life.node)
-        schedule(.homeTick(life), after: .milliseconds(50))
+        schedule(.controlPlaneTick(life), after: .milliseconds(50))
     }
 
     private func endTurn(_ life: NodeLife, _ loop: Int) {
@@ -364,8 +365,8 @@ final class World {
         _ message: CoreMessage, _ life: NodeLife, from sender: CoreID, to receiver: CoreID
     ) {
         switch receiver {
-        case .home:
-            withHome(life) { core, moment, effects in
+        case .controlPlane:
+            withControlPlane(life) { core, moment, effects in
                 core.received(message, from: sender, now: moment, into: &effects)
             }
         case .loop(let loop):
@@ -405,7 +406,7 @@ final class World {
         }
     }
 
-    private func perform(_ effect: HomeEffect, _ life: NodeLife) {
+    private func perform(_ effect: ControlPlaneEffect, _ life: NodeLife) {
         guard let process = process(life) else { return }
         switch effect {
         case .datagram(let address, let bytes): sendDatagram(bytes, to: address, life)
@@ -419,7 +420,8 @@ final class World {
                 .replace(name: SimulatedNode.identityFile, bytes: bytes), life,
                 disk: nodes[life.node].identityDisk)
         case .post(let message, let receiver):
-            schedule(.post(life, message, from: .home, to: receiver), after: .microseconds(5))
+            schedule(
+                .post(life, message, from: .controlPlane, to: receiver), after: .microseconds(5))
         case .log(let level, let text): log(level, text, life)
         case .stop(let reason): stop(reason, life)
         case .end(let text):
@@ -460,13 +462,13 @@ final class World {
             .disk, at: now, host: life.node, UInt64(disk), UInt64(result == .done ? 0 : 1),
             detail: operation?.summary)
         if disk == nodes[life.node].identityDisk {
-            withHome(life) { core, moment, effects in
+            withControlPlane(life) { core, moment, effects in
                 core.identityPersisted(now: moment, into: &effects)
             }
         } else if let operation, operation.isForSnapshots {
             var segment: String?
             if case .read(let name, _, _) = operation {
-                if case .segment? = JournalFile(name: name) {
+                if case .segment? = WALFile(name: name) {
                     segment = name
                 } else {
                     rotWhatIsRead(name, on: life, disk)
@@ -475,7 +477,7 @@ final class World {
             }
             var outcome = snapshotOutcome(of: operation, result, nodes[life.node].disks[disk])
             if let segment, result == .done {
-                // A real journal has a thread of its own, which can overtake the read.
+                // A real WAL has a thread of its own, which can overtake the read.
                 if nodes[life.node].disks[disk].isAboutToVanish(segment) { outcome = .bytes(nil) }
                 if !isHealed { outcome = logReadFaults.apply(to: outcome) }
             }
@@ -492,7 +494,7 @@ final class World {
                 }
             }
         } else {
-            finishJournal(operation, result, life, disk)
+            finishWAL(operation, result, life, disk)
         }
         beginDisk(life, disk)
     }
@@ -514,7 +516,7 @@ final class World {
         case .reserved(let byteCount): return .reserved(byteCount: byteCount)
         case .done:
             if case .load(let name, let ranges) = operation {
-                // A real journal has a thread of its own, which can overtake the read.
+                // A real WAL has a thread of its own, which can overtake the read.
                 guard !disk.isAboutToVanish(name), let bytes = disk.read(name) else {
                     return .bytes(nil)
                 }
@@ -526,7 +528,7 @@ final class World {
         }
     }
 
-    private func finishJournal(
+    private func finishWAL(
         _ operation: DiskOperation?, _ result: DiskResult, _ life: NodeLife, _ disk: Int
     ) {
         let outcome: DiskOutcome =

@@ -6,7 +6,7 @@ import Topology
 /// What happens in the world at some time. The large ones are kept elsewhere: events are copied often.
 enum WorldEvent: Sendable {
     case tick(NodeLife, loop: Int)
-    case homeTick(NodeLife)
+    case controlPlaneTick(NodeLife)
     case endTurn(NodeLife, loop: Int)
     indirect case post(NodeLife, CoreMessage, from: CoreID, to: CoreID)
     indirect case relay(NodeLife, RelayedWork, from: Int, to: Int)
@@ -45,8 +45,8 @@ enum FaultStep: Sendable {
     case mendDisks(node: Int)
     /// The node with this id, which runs on an old copy of its disks, loses them.
     case giveUpCopy(Int, NodeID)
-    /// The machine gets the release that knows this apply level.
-    case install(node: Int, level: UInt16)
+    /// The machine gets the release that knows this feature version.
+    case install(node: Int, featureVersion: UInt16)
     case crash(node: Int)
     case powerCut(node: Int)
     case powerCutOfVoters
@@ -63,7 +63,7 @@ enum FaultStep: Sendable {
     /// Every machine loses power while wall clocks go back.
     case rebootAll
     case loseMajority
-    case damage(FaultKind, remaining: Int)
+    case corruption(FaultKind, remaining: Int)
     /// The machine of the node with this id gets an old copy of its disks, and another one is cut off.
     case restoreCopy(Int, NodeID, cutOff: Int)
     case growth(GrowthPlan.Event)

@@ -191,7 +191,7 @@ struct Drills {
     // MARK: Steps
 
     var group: GroupID? {
-        world.plan.plainDatabaseZero.slot.flatMap { world.directory.shard(of: $0) }
+        world.plan.plainDatabaseZero.slot.flatMap { world.metadata.shard(of: $0) }
     }
 
     var leader: Int? { group.flatMap { world.leaders[$0]?.node } }

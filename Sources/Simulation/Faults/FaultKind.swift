@@ -21,7 +21,7 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     case powerCut
     case powerCutOfSeveral
     case powerCutOfAll
-    /// Those that vote on the directory lose their power right after something was written there; the others go on.
+    /// Those that vote on the metadata lose their power right after something was written there; the others go on.
     case powerCutOfVoters
     /// One node after the other is crashed and started again, faster than leaders settle.
     case rollingCrashes
@@ -50,7 +50,7 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     // What only a certain order of troubles brings out.
     /// Leaderships are handed over while the old leader stops hearing the others.
     case transferThenDeafness
-    /// The directory's voters change while the network splits.
+    /// The metadata group's voters change while the network splits.
     case membershipThenSplit
     /// A replica lags, another loses its power, and the one that knows better is cut off.
     case lagThenPowerCut

@@ -19,12 +19,12 @@ package struct GrowthPlan: Sendable {
     var settings = GrowthSettings()
     /// For each machine.
     var labels: [NodeLabels]
-    /// See ``HomeSettings/firstNodeCount``.
+    /// See ``ControlPlaneSettings/firstNodeCount``.
     var firstNodeCount = 0
     /// Times count from when the trouble begins.
     var events: [(event: Event, time: UInt64)] = []
 
-    init(nodeCount: Int, founderCount: Int, _ generator: inout SeededGenerator) {
+    init(nodeCount: Int, initialMemberCount: Int, _ generator: inout SeededGenerator) {
         settings.joinMilliseconds = generator.choice(of: [0, 1_000])
         settings.absenceMilliseconds = generator.choice(of: [2_000, 4_000])
         settings.leaveMilliseconds = generator.choice(of: [0, 2_000])
@@ -40,7 +40,7 @@ package struct GrowthPlan: Sendable {
         }
         // They come in bursts.
         var time: UInt64 = 0
-        for machine in founderCount..<nodeCount {
+        for machine in initialMemberCount..<nodeCount {
             if generator.chance(percent: 50) { time += generator.time(in: 0...(.seconds(4))) }
             events.append((.join(machine: machine), time))
         }

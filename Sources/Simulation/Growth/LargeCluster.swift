@@ -32,20 +32,20 @@ package final class LargeCluster {
     package var violations: [String] { world.violations }
     /// Virtual seconds since the first node started.
     package var seconds: Int { Int(world.now / .seconds(1)) }
-    package var copies: Spread { Spread(PlacementCheck.copyCounts(of: world.directory).values) }
+    package var copies: Spread { Spread(PlacementCheck.replicaCounts(of: world.metadata).values) }
     package var leaderships: Spread {
-        let leaders = world.directory.shards.keys.compactMap { world.leaders[$0]?.node }
+        let leaders = world.metadata.shards.keys.compactMap { world.leaders[$0]?.node }
         return Spread(
             world.nodes.filter { !$0.isGone }.map { node in leaders.count { $0 == node.index } })
     }
-    /// How many copies have been made since the cluster was founded.
+    /// How many copies have been made since the cluster was bootstrapped.
     package var moveCount: Int {
-        world.directory.shards.values.reduce(0) { sum, shard in
-            sum + shard.replicas.count { !shard.founders.contains($0) }
+        world.metadata.shards.values.reduce(0) { sum, shard in
+            sum + shard.replicas.count { !shard.initialMembers.contains($0) }
         }
     }
 
-    package func found() {
+    package func bootstrap() {
         for machine in world.nodes.indices.dropLast() {
             world.nodes[machine].isGone = false
             world.scheduleStart(machine, after: .milliseconds(10 * machine))
@@ -61,15 +61,15 @@ package final class LargeCluster {
     }
 
     private func awaitRest() {
-        var (epoch, since) = (world.directory.epoch, world.now)
+        var (epoch, since) = (world.metadata.epoch, world.now)
         let limit = world.now + Self.limit
         while world.now < since + Self.rest, world.violations.isEmpty {
             if world.now > limit {
                 world.violate("after an hour, the cluster is still not at rest")
             }
             world.run(until: world.now + .milliseconds(200))
-            if world.directory.epoch != epoch || !world.isWhole {
-                (epoch, since) = (world.directory.epoch, world.now)
+            if world.metadata.epoch != epoch || !world.isWhole {
+                (epoch, since) = (world.metadata.epoch, world.now)
             }
             since = max(since, world.leaderChanges.last?.time ?? 0)
         }

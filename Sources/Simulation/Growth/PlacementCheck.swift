@@ -9,11 +9,11 @@ enum PlacementCheck {
     /// What must hold in each epoch.
     ///
     /// - Returns: What is wrong.
-    static func fault(in directory: DirectoryState) -> String? {
+    static func fault(in metadata: ClusterMetadata) -> String? {
         var slotCount = 0
         var coming = SortedMap<NodeID, Int>()
-        for shard in directory.shards.values {
-            slotCount += directory.slots(of: shard.id).reduce(0) { $0 + $1.count }
+        for shard in metadata.shards.values {
+            slotCount += metadata.slots(of: shard.id).reduce(0) { $0 + $1.count }
             let nodes = shard.target.map(\.node)
             if nodes.contains(where: { node in nodes.count { $0 == node } > 1 }) {
                 return "shard \(shard.id) is to have two copies on one node"
@@ -25,8 +25,8 @@ enum PlacementCheck {
                 coming[member.node, default: 0] += 1
             }
         }
-        if directory.isFormed, slotCount != SlotID.count {
-            return "in epoch \(directory.epoch), shards have \(slotCount) slots"
+        if metadata.isFormed, slotCount != SlotID.count {
+            return "in epoch \(metadata.epoch), shards have \(slotCount) slots"
         }
         return coming.first { $0.1 > comingLimit }.map {
             "\($0.1) copies are on their way to node \($0.0) at once"
@@ -36,17 +36,17 @@ enum PlacementCheck {
     /// What must hold once nothing moves any more, where shards hold little data. A shard counts by its width.
     ///
     /// - Returns: A move that is still to be made.
-    static func imbalance(of directory: DirectoryState) -> String? {
-        let widths = directory.shardWidths
-        let counts = copyCounts(of: directory) { widths[$0] ?? 1 }
-        let takers = directory.nodes.values.filter { $0.labels.weight > 0 }
-        for shard in directory.shards.values {
-            if shard.replicas.count < min(directory.replicationFactor, directory.nodes.count),
-                directory.nodes.count >= directory.replicationFactor
+    static func imbalance(of metadata: ClusterMetadata) -> String? {
+        let widths = metadata.shardWidths
+        let counts = replicaCounts(of: metadata) { widths[$0] ?? 1 }
+        let takers = metadata.nodes.values.filter { $0.labels.weight > 0 }
+        for shard in metadata.shards.values {
+            if shard.replicas.count < min(metadata.replicationFactor, metadata.nodes.count),
+                metadata.nodes.count >= metadata.replicationFactor
             {
                 return "shard \(shard.id) has \(shard.replicas.count) copies"
             }
-            let holders = shard.replicas.compactMap { directory.nodes[$0.node] }
+            let holders = shard.replicas.compactMap { metadata.nodes[$0.node] }
             for giver in holders {
                 func neighbours(_ node: NodeRecord) -> Int {
                     holders.count { $0.id != giver.id && $0.labels.sharesZone(with: node.labels) }
@@ -73,8 +73,8 @@ enum PlacementCheck {
     }
 
     /// The metadata voters that a balanced cluster has: five, unless that many cannot survive the loss of a zone and fewer can.
-    static func leastVoterCount(of directory: DirectoryState) -> Int {
-        let zones = directory.nodes.values.map(\.labels.zone)
+    static func leastVoterCount(of metadata: ClusterMetadata) -> Int {
+        let zones = metadata.nodes.values.map(\.labels.zone)
         guard zones.count >= 5 else { return zones.count >= 3 ? 3 : 1 }
         func candidateCount(perZone limit: Int) -> Int {
             zones.indices.count { node in
@@ -84,12 +84,12 @@ enum PlacementCheck {
         return candidateCount(perZone: 2) < 5 && candidateCount(perZone: 1) >= 3 ? 3 : 5
     }
 
-    static func copyCounts(of directory: DirectoryState, weight: (GroupID) -> Int = { _ in 1 })
+    static func replicaCounts(of metadata: ClusterMetadata, weight: (GroupID) -> Int = { _ in 1 })
         -> SortedMap<NodeID, Int>
     {
         var counts = SortedMap<NodeID, Int>()
-        for node in directory.nodes.keys { counts[node] = 0 }
-        for shard in directory.shards.values {
+        for node in metadata.nodes.keys { counts[node] = 0 }
+        for shard in metadata.shards.values {
             for member in shard.replicas { counts[member.node, default: 0] += weight(shard.id) }
         }
         return counts

@@ -22,14 +22,15 @@ extension World {
             scheduleStart(machine, after: .milliseconds(1))
         case _ where isHealed: break
         case .remove(let isCancelled): removeSomeNode(isCancelled: isCancelled)
-        case .absence: keepAway(someNode(), for: absence + random.time(in: 0...(.seconds(6))))
+        case .absence:
+            keepUnreachable(someNode(), for: absence + random.time(in: 0...(.seconds(6))))
         case .lossOfReceiver:
-            let coming = directory.shards.values.flatMap(\.coming).map(\.node)
+            let coming = metadata.shards.values.flatMap(\.coming).map(\.node)
             guard let machine = nodes.firstIndex(where: { $0.lastID.map(coming.contains) == true })
             else {
                 return schedule(.step(.growth(event)), after: .milliseconds(130))
             }
-            keepAway(machine, for: random.time(in: .seconds(1)...(.seconds(7))))
+            keepUnreachable(machine, for: random.time(in: .seconds(1)...(.seconds(7))))
         case .lossOfZone:
             let (labels, time) = (growth.labels[someNode()], outage() + absence / 2)
             for machine in nodes.indices where growth.labels[machine].sharesZone(with: labels) {
@@ -38,7 +39,7 @@ extension World {
         }
     }
 
-    private func keepAway(_ machine: Int, for time: UInt64) {
+    private func keepUnreachable(_ machine: Int, for time: UInt64) {
         beginBurst(for: .milliseconds(1_200))
         guard random.chance(percent: 60) else { return isolate(machine, for: time) }
         crash(machine)
@@ -48,7 +49,7 @@ extension World {
     private func removeSomeNode(isCancelled: Bool) {
         // Machines that come later need a seed.
         let members = nodes.filter { machine in
-            machine.index > 0 && machine.lastID.map { directory.nodes[$0] != nil } == true
+            machine.index > 0 && machine.lastID.map { metadata.nodes[$0] != nil } == true
         }
         guard loss == nil, !members.isEmpty, let node = random.choice(of: members).lastID else {
             return
@@ -60,8 +61,8 @@ extension World {
 
     // MARK: Checks
 
-    /// The directory has changed.
-    func checkPlacement(from old: DirectoryState, to new: DirectoryState) {
+    /// The metadata has changed.
+    func checkPlacement(from old: ClusterMetadata, to new: ClusterMetadata) {
         guard isJudged, plan.growth != nil, old.isFormed else { return }
         if let fault = PlacementCheck.fault(in: new) { violate(fault) }
         for before in old.shards.values {
@@ -72,8 +73,8 @@ extension World {
             }
             for member in before.replicas where after.replica(on: member.node) == nil {
                 growthMarks[.move] += 1
-                let isAway = !nodes.contains { $0.process?.nodeID == member.node }
-                if isAway, new.departures[member.node] == nil { growthMarks[.absence] += 1 }
+                let isUnreachable = !nodes.contains { $0.process?.nodeID == member.node }
+                if isUnreachable, new.departures[member.node] == nil { growthMarks[.absence] += 1 }
             }
         }
         for node in old.departures.keys where new.departures[node] == nil && new.nodes[node] != nil
@@ -111,7 +112,7 @@ extension World {
 
     /// Long after the last fault all copies lie where they should, and stay there.
     func awaitBalance() {
-        var (epoch, since) = (directory.epoch, now)
+        var (epoch, since) = (metadata.epoch, now)
         let limit = now + 2 * Simulation.movingBound
         // A node that was cut off counts as slow for a while, and gets no share.
         while now < since + Self.restBound || growthFault != nil, violations.isEmpty {
@@ -121,22 +122,22 @@ extension World {
                 )
             }
             run(until: now + .milliseconds(100))
-            if directory.epoch != epoch || isMoving { (epoch, since) = (directory.epoch, now) }
+            if metadata.epoch != epoch || isMoving { (epoch, since) = (metadata.epoch, now) }
         }
-        if directoryVoterCount == 5 { growthMarks[.fiveVoters] += 1 }
+        if metadataVoterCount == 5 { growthMarks[.fiveVoters] += 1 }
         if plan.growth?.labels[0].zone.isEmpty == false { growthMarks[.zones] += 1 }
     }
 
-    private var directoryVoterCount: Int {
-        leaderStatuses[.directory]?.configuration.voters.count ?? 0
+    private var metadataVoterCount: Int {
+        leaderStatuses[.metadata]?.configuration.voters.count ?? 0
     }
 
     /// What is not yet as it should be in the end.
     private var growthFault: String? {
-        let count = directory.nodes.count
-        guard directoryVoterCount >= PlacementCheck.leastVoterCount(of: directory) else {
-            return "\(directoryVoterCount) of \(count) nodes vote on the directory"
+        let count = metadata.nodes.count
+        guard metadataVoterCount >= PlacementCheck.leastVoterCount(of: metadata) else {
+            return "\(metadataVoterCount) of \(count) nodes vote on the directory"
         }
-        return PlacementCheck.imbalance(of: directory)
+        return PlacementCheck.imbalance(of: metadata)
     }
 }

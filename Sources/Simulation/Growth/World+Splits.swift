@@ -36,12 +36,12 @@ extension World {
         for (trouble, time) in plan.splits { schedule(.step(.beginSplit(trouble)), after: time) }
     }
 
-    /// Has the directory plan that some shard splits, somewhere in the middle of its slots.
+    /// Has the metadata plan that some shard splits, somewhere in the middle of its slots.
     func beginSplit(meeting trouble: SplitTrouble) {
         guard !isHealed else { return }
-        guard loss == nil, directory.level >= ApplyLevel.splits, directory.isFormed,
-            case let shard = random.choice(of: directory.shards.values), !shard.isMoving,
-            let slots = directory.slots(of: shard.id).last, slots.count > 8
+        guard loss == nil, metadata.featureVersion >= FeatureVersion.splits, metadata.isFormed,
+            case let shard = random.choice(of: metadata.shards.values), !shard.isMoving,
+            let slots = metadata.slots(of: shard.id).last, slots.count > 8
         else {
             return schedule(.step(.beginSplit(trouble)), after: .milliseconds(700))
         }
@@ -50,7 +50,7 @@ extension World {
             .fault, at: now, host: 0, text: "shard \(shard.id) splits at \(slot): \(trouble)")
         beginBurst(for: .milliseconds(1_200))
         for node in nodes.indices {
-            post(.proposeDirectory(.splitShard(shard.id, at: SlotID(UInt16(slot)))), to: node)
+            post(.proposeMetadata(.splitShard(shard.id, at: SlotID(UInt16(slot)))), to: node)
         }
         guard let leader = leaders[shard.id]?.node else { return }
         switch trouble {
@@ -76,7 +76,7 @@ extension World {
                 after: .milliseconds(3))
         }
         let members = nodes.indices.filter { machine in
-            nodes[machine].lastID.flatMap { directory.shards[shard]?.replica(on: $0) } != nil
+            nodes[machine].lastID.flatMap { metadata.shards[shard]?.replica(on: $0) } != nil
         }
         let steps: [FaultStep] =
             switch trouble {
@@ -85,7 +85,7 @@ extension World {
             case .powerCutOfAll: members.map { .powerCut(node: $0) }
             case .isolationOfLeader: [.isolate(node: leader, for: outage())]
             case .isolationOfDirectory:
-                [.isolate(node: leaders[.directory]?.node ?? leader, for: outage())]
+                [.isolate(node: leaders[.metadata]?.node ?? leader, for: outage())]
             case .lossOfParent: [.loseReplica(of: shard)]
             case .none, .crashOfLeader, .laggingFollower: []
             }
@@ -96,7 +96,7 @@ extension World {
     // MARK: Checks
 
     /// Each slot has one shard in each epoch, and gets another one only by a split.
-    func checkSlots(from old: DirectoryState, to new: DirectoryState) {
+    func checkSlots(from old: ClusterMetadata, to new: ClusterMetadata) {
         guard isJudged, plan.isAboutSplits, old.isFormed, new.epoch > old.epoch else { return }
         if !new.slotTable.isComplete { violate("in epoch \(new.epoch), a slot has no shard") }
         for range in new.slotTable.ranges {
@@ -119,7 +119,7 @@ extension World {
     /// Looks at a replica that is seen for the first time since its process started.
     func noteNew(_ shown: GroupInspection) {
         if shown.awaitsParent { splitMarks[.madeAgain] += 1 }
-        let isFirst = directory.shards[shown.group]?.founders.contains {
+        let isFirst = metadata.shards[shown.group]?.initialMembers.contains {
             $0.replica == shown.replica
         }
         if shown.group.isChild, isFirst ?? true, shown.commitIndex == .zero {
@@ -134,13 +134,13 @@ extension World {
         }
     }
 
-    /// A replica whose state has other slots than the directory gives its shard. Once all is quiet, it must be `nil`.
+    /// A replica whose state has other slots than the metadata gives its shard. Once all is quiet, it must be `nil`.
     var slotDivergence: String? {
         for machine in nodes {
-            for shard in directory.shards.values
+            for shard in metadata.shards.values
             where shard.replicas.contains(where: { $0.node == machine.process?.nodeID }) {
                 let slots = machine.process?.loops.compactMap { $0.core.slots(of: shard.id) }.first
-                guard slots != directory.slots(of: shard.id) else { continue }
+                guard slots != metadata.slots(of: shard.id) else { continue }
                 return
                     "on node \(machine.index + 1), shard \(shard.id) has the slots \(slots ?? [])"
             }

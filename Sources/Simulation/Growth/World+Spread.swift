@@ -19,14 +19,15 @@ extension World {
     /// Starts a move to random rules, or sometimes reverses the one in progress.
     func changeSpreadRules() {
         guard !isHealed else { return }
-        let rules = directory.spreadRules
+        let rules = metadata.spreadRules
         // The first window opens half a second after a change.
         let pause: ClosedRange<UInt64> =
             rules.isChanging
             ? .milliseconds(100)...(.seconds(5)) : .milliseconds(400)...(.milliseconds(900))
         schedule(.step(.changeSpreadRules), after: random.time(in: pause))
-        guard let node = directory.nodes.keys.first, directory.level >= ApplyLevel.spreadRules,
-            !isDirectoryInDoubt, rules.version == 0 || random.chance(percent: 40)
+        guard let node = metadata.nodes.keys.first,
+            metadata.featureVersion >= FeatureVersion.spreadRules,
+            !isMetadataInDoubt, rules.version == 0 || random.chance(percent: 40)
         else { return }
         let goal = drawPrefixes(after: rules)
         guard let next = rules.isChanging ? rules.reversed() : try? rules.changing(to: goal),
@@ -35,7 +36,7 @@ extension World {
         let change = ParameterChange(
             node: node, mark: ParameterChangeMark(process: now, number: 1),
             values: [ParameterValue(SpreadRules.parameter, next.text)])
-        for index in nodes.indices { post(.proposeDirectory(.setParameters(change)), to: index) }
+        for index in nodes.indices { post(.proposeMetadata(.setParameters(change)), to: index) }
         beginBurst(for: .milliseconds(1_200))
     }
 
@@ -52,7 +53,7 @@ extension World {
     /// Waits until the home shard's leader, or an owner's, has a loan in its ledger, and then crashes or isolates it.
     func interruptLoan(atHome: Bool) {
         guard !isHealed else { return }
-        let home = directory.shard(of: SpreadRules.homeSlot)
+        let home = metadata.shard(of: SpreadRules.homeSlot)
         for (group, leader) in leaders where (group == home) == atHome && loss == nil {
             guard
                 nodes[leader.node].process?.loops.contains(where: {
@@ -69,7 +70,7 @@ extension World {
         schedule(.step(.interruptLoan(atHome: atHome)), after: .milliseconds(7))
     }
 
-    func noteSpreadRules(from old: DirectoryState, to new: DirectoryState) {
+    func noteSpreadRules(from old: ClusterMetadata, to new: ClusterMetadata) {
         guard plan.hasSpreadKeys, case let (before, after) = (old.spreadRules, new.spreadRules),
             before != after
         else { return }
@@ -86,7 +87,7 @@ extension World {
     var allSpreadMarks: SpreadMarks {
         var marks = spreadMarks
         marks += workload.spreadMarks
-        guard let home = directory.shard(of: SpreadRules.homeSlot) else { return marks }
+        guard let home = metadata.shard(of: SpreadRules.homeSlot) else { return marks }
         marks[.borrowedKey] =
             nodes.flatMap { $0.process?.loops ?? [] }.compactMap {
                 $0.core.loans(of: home)?.takenCount
@@ -97,9 +98,9 @@ extension World {
     /// A replica with other rules than the metadata, a loan, or another shard's key. Once all is quiet, it must be `nil`.
     var spreadDivergence: String? {
         guard plan.hasSpreadKeys else { return nil }
-        let rules = directory.spreadRules.text
+        let rules = metadata.spreadRules.text
         for machine in nodes {
-            for shard in directory.shards.values
+            for shard in metadata.shards.values
             where shard.replicas.contains(where: { $0.node == machine.process?.nodeID }) {
                 for host in machine.process?.loops ?? [] {
                     guard let found = host.core.deviation(of: shard.id, fromSpreadRules: rules)

@@ -1,7 +1,7 @@
 import Journal
 import Primitives
 
-/// Damages what leaders read from their WAL for followers. The files stay intact, so this can accompany any other fault.
+/// Corrupts what leaders read from their WAL for followers. The files stay intact, so this can accompany any other fault.
 struct LogReadFaults {
     private var generator: SeededGenerator
     /// Where all reads fail, followers depend on snapshots.

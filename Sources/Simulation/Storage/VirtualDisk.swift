@@ -1,12 +1,12 @@
 package import Primitives
 
 /// One directory on a disk of its own: does one operation at a time, in order, as the disk thread
-/// of a journal does, and loses what a real disk may lose.
+/// of a WAL does, and loses what a real disk may lose.
 package struct VirtualDisk: Sendable {
     var files: [VirtualFile] = []
     private var queue: [DiskOperation] = []
     var generator: SeededGenerator
-    var confirmed = ConfirmedWrites()
+    var acknowledged = AcknowledgedWrites()
     /// How the disk takes its time.
     package var speed: DiskSpeed
     /// Whether the next operation that waits for the disk fails.
@@ -160,7 +160,7 @@ package struct VirtualDisk: Sendable {
         files.removeAll()
         reservedByteCount = 0
         givenByteCount = 0
-        confirmed = ConfirmedWrites()
+        acknowledged = AcknowledgedWrites()
         hasFailed = false
         failsNextSync = false
     }
@@ -169,7 +169,7 @@ package struct VirtualDisk: Sendable {
     package mutating func restore(_ copy: VirtualDisk) {
         wipe()
         files = copy.files
-        confirmed = copy.confirmed
+        acknowledged = copy.acknowledged
         reservedByteCount = copy.reservedByteCount
     }
 
@@ -242,13 +242,13 @@ package struct VirtualDisk: Sendable {
         case .write(let name, let offset, let bytes, let isSynced):
             guard isSynced, let old = read(name) else { return }
             let range = offset..<offset + bytes.count
-            confirmed.wrote(name, at: offset, before: Array(old[range]), after: bytes)
+            acknowledged.wrote(name, at: offset, before: Array(old[range]), after: bytes)
         case .replace(let name, let bytes):
-            confirmed.replaced(name, before: read(name), after: bytes)
-        case .create(let name, _), .remove(let name), .discard(let name): confirmed.forget(name)
+            acknowledged.replaced(name, before: read(name), after: bytes)
+        case .create(let name, _), .remove(let name), .discard(let name): acknowledged.forget(name)
         case .rename(let from, let to), .publish(let from, let to):
-            confirmed.forget(from)
-            confirmed.forget(to)
+            acknowledged.forget(from)
+            acknowledged.forget(to)
         case .sync, .trim, .append, .read, .load, .reserve, .giveReserve: break
         }
     }

@@ -41,7 +41,7 @@ package struct LoopStatistics: Equatable, Sendable {
     /// Replies that were lost with a leader or a link, and delivered from receipts.
     package var recoveredReplies = 0
     /// Attempts (see ``ForwardFrame``) of other loops and nodes that were refused here.
-    package var channelRefusals = 0
+    package var flowRefusals = 0
     package var dryRuns = 0
     package var leaseReads = 0
     package var roundReads = 0
@@ -76,11 +76,11 @@ package struct LoopStatistics: Equatable, Sendable {
     package var snapshotsInstalled = 0
     /// Replicas that a split has made here.
     package var splits = 0
-    /// Files of snapshots that were found damaged when they were to be sent.
-    package var damagedSnapshots = 0
+    /// Files of snapshots that were found corrupt when they were to be sent.
+    package var corruptSnapshots = 0
     /// Entries read from the WAL for followers, and reads that met a corrupt segment.
     package var entriesReadBack = 0
-    package var damagedLogReads = 0
+    package var corruptLogReads = 0
     package var outdatedLogReads = 0
     package var truncations = 0
     package var elections = 0

@@ -265,10 +265,10 @@ package enum MetricsText {
         page.counter(
             "disk_refusals_total", statistics.diskRefusals, "Requests answered MISCONF.")
         page.gauge(
-            "disk_full", report.hindrance == .noRoom ? 1 : 0,
+            "disk_full", report.impairment == .noRoom ? 1 : 0,
             "1 if the WAL is out of disk space.")
         page.gauge(
-            "disk_hung", report.hindrance == .stalled ? 1 : 0,
+            "disk_hung", report.impairment == .stalled ? 1 : 0,
             "1 if disk writes are stalled.")
         page.counter(
             "memory_refusals_total", statistics.memoryRefusals,

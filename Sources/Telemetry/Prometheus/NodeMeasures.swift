@@ -6,8 +6,8 @@ package struct NodeMeasures: Sendable {
     /// How many other nodes are in each state, as gossip sees them.
     package var peers: [(state: String, count: Int)]
     package var process: ProcessMeasures
-    /// `nil` until the folder was measured, and while its disk hangs from the start.
-    package var folder: FolderMeasures?
+    /// `nil` until the directory was measured, and while its disk hangs from the start.
+    package var directory: DirectoryMeasures?
     /// See ``Credentials/certificateDayCount(now:)``.
     package var certificateDayCount: Int?
     /// See ``Credentials/certificateEnd``.
@@ -24,13 +24,13 @@ package struct NodeMeasures: Sendable {
 
     package init(
         name: String, isReady: Bool, peers: [(state: String, count: Int)],
-        process: ProcessMeasures, folder: FolderMeasures?
+        process: ProcessMeasures, directory: DirectoryMeasures?
     ) {
         self.name = name
         self.isReady = isReady
         self.peers = peers
         self.process = process
-        self.folder = folder
+        self.directory = directory
     }
 }
 
@@ -55,9 +55,9 @@ package struct ProcessMeasures: Equatable, Sendable {
     }
 }
 
-/// The data folder, and the file system that it is on.
-package struct FolderMeasures: Equatable, Sendable {
-    /// What the folder takes of the disk.
+/// The data directory, and the file system that it is on.
+package struct DirectoryMeasures: Equatable, Sendable {
+    /// What the directory takes of the disk.
     package var byteCount: Int
     /// What the node may still take.
     package var freeByteCount: Int
@@ -90,15 +90,16 @@ extension MetricsText {
                 $0.sample(UInt64(peer.count), [("state", peer.state)])
             }
         }
-        if let folder = node.folder {
+        if let directory = node.directory {
             page.gauge(
-                "data_folder_bytes", folder.byteCount,
+                "data_folder_bytes", directory.byteCount,
                 "Disk usage of the data directory, including reserved space.")
             page.gauge(
-                "disk_free_bytes", folder.freeByteCount,
+                "disk_free_bytes", directory.freeByteCount,
                 "Free space on the data directory's file system.")
             page.gauge(
-                "disk_size_bytes", folder.diskByteCount, "Size of the data directory's file system."
+                "disk_size_bytes", directory.diskByteCount,
+                "Size of the data directory's file system."
             )
         }
         if let days = node.certificateDayCount {

@@ -13,7 +13,7 @@ package struct BusyKeys: Equatable, Sendable {
 
         package init(_ key: Span<UInt8>, in database: DatabaseID) {
             self.database = database
-            hash = WaiterQueue.hash(of: key, in: database)
+            hash = BlockedClientQueue.hash(of: key, in: database)
             self.key = Self.beginning(of: key)
         }
 
@@ -156,7 +156,7 @@ package struct StreamSums: Sendable {
     package var streams: [BusyKeys.Stream] { sums.values }
 
     package mutating func add(_ stream: BusyKeys.Stream) {
-        let key = WaiterQueue.hash(of: stream.group.span, in: .sharded) ^ stream.name.hash
+        let key = BlockedClientQueue.hash(of: stream.group.span, in: .sharded) ^ stream.name.hash
         guard var sum = sums[key] else {
             if stream.burden > 0 { sums[key] = stream }
             return

@@ -26,14 +26,14 @@ package struct Credentials: Equatable, Sendable {
         }
     }
 
-    package func encode(for level: UInt16, into bytes: inout [UInt8]) {
+    package func encode(for featureVersion: UInt16, into bytes: inout [UInt8]) {
         bytes.append(UInt8(secretMarks.count))
         for mark in secretMarks { bytes.append(littleEndian: mark) }
         bytes.append(sized: tlsMode.rawValue)
         bytes.append(littleEndian: certificateEnd ?? 0)
         bytes.append(sized: problem)
         bytes.append(isUnlocked ? 1 : 0)
-        guard level > ApplyLevel.users else { return }
+        guard featureVersion > FeatureVersion.users else { return }
         bytes.append(UInt8(clamping: warnings.count))
         for warning in warnings.prefix(Int(UInt8.max)) { bytes.append(sized: warning) }
     }

@@ -31,7 +31,7 @@ package struct LoopReport: Sendable {
     package var sharded = DatabaseCounts()
     package var numberedDatabases = [DatabaseCounts](
         repeating: DatabaseCounts(), count: DatabaseID.wholeCount)
-    /// For ``InfoWish/countsAllShards``.
+    /// For ``InfoOptions/countsAllShards``.
     package var keyspace = KeyspaceCounts()
     /// Of all replicas.
     package var keyspaceByteCount = 0
@@ -59,7 +59,7 @@ package struct LoopReport: Sendable {
     package var (scriptCount, functionCount, libraryCount) = (0, 0, 0)
     package var segmentCount = 0
     /// What is wrong with the disk; of several loops, the worst.
-    package var hindrance = Hindrance.none
+    package var impairment = ReplicaImpairment.none
     /// Snapshots that are being taken.
     package var takingSnapshotCount = 0
     package var saves = SaveStatus(lastSecond: 0)
@@ -168,7 +168,7 @@ package struct LoopReport: Sendable {
         databaseByteCounts = zip(databaseByteCounts, other.databaseByteCounts).map(+)
         noteScripts(other.scriptCount, other.functionCount, other.libraryCount)
         segmentCount += other.segmentCount
-        if other.hindrance.rawValue > hindrance.rawValue { hindrance = other.hindrance }
+        if other.impairment.rawValue > impairment.rawValue { impairment = other.impairment }
         statistics.fullDisks += other.statistics.fullDisks
         statistics.hungDisks += other.statistics.hungDisks
         statistics.missedHeartbeats += other.statistics.missedHeartbeats

@@ -10,7 +10,7 @@ package struct NodeActivity: Equatable, Sendable {
     /// where there were none.
     package var typicalMicroseconds = 0
     package var longMicroseconds = 0
-    /// What is free on the disk of the data folder, and how large that is; 0 until it has been measured.
+    /// What is free on the disk of the data directory, and how large that is; 0 until it has been measured.
     package var freeByteCount = 0
     package var diskByteCount = 0
     /// The slowest commands since the last message.
@@ -31,11 +31,11 @@ package struct NodeActivity: Equatable, Sendable {
     package var roundTrips: [Int]?
     /// 1 from earlier releases.
     package var loopCount = 1
-    /// Sent from ``ApplyLevel/queueReserve`` on.
+    /// Sent from ``FeatureVersion/queueReserve`` on.
     package var backlog: Backlog?
-    /// Sent from ``ApplyLevel/loadSources`` on.
+    /// Sent from ``FeatureVersion/loadSources`` on.
     package var loadSources = LoadSources()
-    /// Whether it has lately refused clients at `maxclients`. Sent from ``ApplyLevel/loadSources`` on.
+    /// Whether it has lately refused clients at `maxclients`. Sent from ``FeatureVersion/loadSources`` on.
     package var refusesClients = false
 
     package init() {}
@@ -114,8 +114,8 @@ extension NodeActivity {
 
     /// - Parameters:
     ///   - loops: What each loop of the node did.
-    ///   - folder: The data folder, once it was measured.
-    package init(_ loops: [LoopActivity], folder: FolderMeasures?) {
+    ///   - directory: The data directory, once it was measured.
+    package init(_ loops: [LoopActivity], directory: DirectoryMeasures?) {
         var latency = LatencyHistogram()
         for loop in loops {
             requestRate += loop.requestRate
@@ -137,13 +137,13 @@ extension NodeActivity {
             summing: loops.map(\.loadSources), count: LoadSources.reportedCount)
         typicalMicroseconds = latency.microseconds(percent: 50)
         longMicroseconds = latency.microseconds(percent: 99)
-        freeByteCount = folder?.freeByteCount ?? 0
-        diskByteCount = folder?.diskByteCount ?? 0
-        recoveryWindow = folder?.recoveryWindow
+        freeByteCount = directory?.freeByteCount ?? 0
+        diskByteCount = directory?.diskByteCount ?? 0
+        recoveryWindow = directory?.recoveryWindow
         slowCommands.keepSlowest(Self.slowCommandLimit)
     }
 
-    package func encode(for level: UInt16, into bytes: inout [UInt8]) {
+    package func encode(for featureVersion: UInt16, into bytes: inout [UInt8]) {
         for number in [requestRate, failureRate, typicalMicroseconds, longMicroseconds] {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
@@ -158,12 +158,14 @@ extension NodeActivity {
             bytes.append(sized: command.client)
         }
         busyKeys.encode(into: &bytes)
-        guard level >= ApplyLevel.eviction else { return }
+        guard featureVersion >= FeatureVersion.eviction else { return }
         for number in [hitRate, missRate, evictionRate] {
             bytes.append(littleEndian: UInt32(clamping: number))
         }
-        if level >= ApplyLevel.users { credentials?.encode(for: level, into: &bytes) }
-        guard level >= ApplyLevel.keySamples, credentials != nil else { return }
+        if featureVersion >= FeatureVersion.users {
+            credentials?.encode(for: featureVersion, into: &bytes)
+        }
+        guard featureVersion >= FeatureVersion.keySamples, credentials != nil else { return }
         if let databaseLoad {
             bytes.append(Section.databaseLoad.rawValue)
             bytes.append(littleEndian: UInt64(clamping: databaseLoad.byteCount))
@@ -178,15 +180,15 @@ extension NodeActivity {
             for count in roundTrips { bytes.append(littleEndian: UInt32(clamping: count)) }
         }
         if loopCount > 1 { bytes += [Section.loopCount.rawValue, UInt8(clamping: loopCount)] }
-        if let backlog, level >= ApplyLevel.queueReserve {
+        if let backlog, featureVersion >= FeatureVersion.queueReserve {
             bytes.append(Section.backlog.rawValue)
             backlog.encode(into: &bytes)
         }
-        if !loadSources.isEmpty, level >= ApplyLevel.loadSources {
+        if !loadSources.isEmpty, featureVersion >= FeatureVersion.loadSources {
             bytes.append(Section.loadSources.rawValue)
             loadSources.encode(into: &bytes)
         }
-        if refusesClients, level >= ApplyLevel.loadSources {
+        if refusesClients, featureVersion >= FeatureVersion.loadSources {
             bytes.append(Section.refusesClients.rawValue)
         }
     }

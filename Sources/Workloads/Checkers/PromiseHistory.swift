@@ -172,7 +172,7 @@ package struct PromiseHistory: Sendable {
             + "\(commitIndex) of an older term before its own first entry at \(own)"
     }
 
-    /// A replica's process starts, with what its journal holds.
+    /// A replica's process starts, with what its WAL holds.
     ///
     /// - Parameters:
     ///   - group: Of which group.

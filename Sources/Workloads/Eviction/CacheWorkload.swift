@@ -183,7 +183,7 @@ package final class CacheWorkload: FamilyWorkload {
 
     private func take(error text: [UInt8], _ purpose: Purpose, _ client: Int) {
         let line = String(decoding: text, as: UTF8.self)
-        // A node may have joined and not have the directory yet. The request is sent again.
+        // A node may have joined and not have the metadata yet. The request is sent again.
         if case .configuration = purpose, line.hasSuffix("the cluster is not created yet") {
             return
         }

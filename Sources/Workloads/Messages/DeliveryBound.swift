@@ -6,8 +6,8 @@ package struct DeliveryBound: Sendable {
     package var inTrouble: UInt64 = .seconds(3)
     /// How much longer a message or event may take, while its feed tries to resume.
     package var resumption: UInt64 = .seconds(5)
-    /// After so long a transaction is answered though the home of its message hasn't been reached.
-    package var patienceForHome: UInt64 = .seconds(5)
+    /// After so long a transaction is answered though the owner of its message hasn't been reached.
+    package var patienceForOwner: UInt64 = .seconds(5)
     /// By how much the rates of two nodes' clocks differ. A subscription that has waited for its feed is dated by both.
     package var driftPartsPerMillion: UInt64 = 0
     /// When nothing was wrong. Leaders may have handed over.

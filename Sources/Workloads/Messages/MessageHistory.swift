@@ -145,9 +145,9 @@ struct MessageHistory {
         return nil
     }
 
-    /// When its reply showed that the home had the message, or had disconnected the subscribers.
+    /// When its reply showed that the owner had the message, or had disconnected the subscribers.
     private func takenBy(_ publication: Publication) -> UInt64 {
-        let isLate = publication.answered - publication.sent >= bound.patienceForHome
+        let isLate = publication.answered - publication.sent >= bound.patienceForOwner
         return publication.key != nil && isLate ? HistoryEntry.openEnd : publication.answered
     }
 

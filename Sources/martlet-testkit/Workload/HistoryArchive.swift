@@ -11,10 +11,10 @@ final class HistoryArchive {
     /// Where the parts of each partition's history are, by its number.
     private var parts: [Int: [Range<Int>]] = [:]
 
-    /// - Parameter folder: Where the file's room is taken from: on a disk, since one in memory would save nothing.
+    /// - Parameter directory: Where the file's room is taken from: on a disk, since one in memory would save nothing.
     /// - Throws: The system's error when there can be no file.
-    init(folder: String) throws(SystemError) {
-        let path = folder + "/martlet-workload-\(getpid())"
+    init(directory: String) throws(SystemError) {
+        let path = directory + "/martlet-workload-\(getpid())"
         file = try File(path, O_RDWR | O_CREAT | O_EXCL)
         try FileSystem.remove(path)
     }

@@ -95,7 +95,7 @@ struct WorkloadCommand: ParsableCommand {
                 keepsEndings: true)
             let run = RealWorkload(
                 workload, nodes: addresses, loop: loop, log: try out.map(AttemptLog.init),
-                archive: try HistoryArchive(folder: out.map(folder(of:)) ?? "/var/tmp"))
+                archive: try HistoryArchive(directory: out.map(directory(of:)) ?? "/var/tmp"))
             var input = SettleInput()
             try checkDatabaseZero(of: run) { input.isSettled() }
             try run.work(meanPause: .milliseconds(pause.milliseconds)) { input.isSettled() }
@@ -127,8 +127,8 @@ struct WorkloadCommand: ParsableCommand {
     }
 }
 
-/// The folder that a file is in.
-private func folder(of path: String) -> String {
+/// The directory that a file is in.
+private func directory(of path: String) -> String {
     path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
 }
 

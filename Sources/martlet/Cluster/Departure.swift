@@ -20,7 +20,7 @@ struct Departure {
     private static let pauseMicroseconds: UInt32 = 500_000
     /// How long to go on without any answer.
     private static let patience = 30.0
-    /// So many refusals in a row are final, while the directory has a leader.
+    /// So many refusals in a row are final, while the metadata group has a leader.
     private static let refusalLimit = 6
     /// How many digits of an id are shown, and needed. `a` may be the name of a node that is gone, and is the beginning of
     /// many ids.
@@ -63,7 +63,7 @@ struct Departure {
                 }
             }
             do {
-                // The request may have been lost with the directory's leader.
+                // The request may have been lost with the metadata group's leader.
                 if leaving == nil { try send(request) }
                 (lastAnswer, refusalCount) = (Date(), 0)
             } catch let failure as CommandFailure {
@@ -126,7 +126,7 @@ struct Departure {
         do {
             let client = client
             let next = try waitFor { try await client.report() }
-            // A node that has just started goes by an older directory.
+            // A node that has just started goes by an older metadata.
             if next.cluster.epoch >= report.cluster.epoch { report = next }
         } catch let failure as CommandFailure {
             // Where all listen on loopback of machines of their own, the addresses say nothing.

@@ -87,7 +87,7 @@ struct ClusterRecoverCommand: ParsableCommand {
             - Leaderless shards recover from the surviving replicas. Acknowledged writes held only by the
               nodes above are lost.
             - Never restart these nodes with their old data directories.
-            """ + (report.withoutCopyText.map { "\n\n" + $0 } ?? "")
+            """ + (report.withoutReplicaText.map { "\n\n" + $0 } ?? "")
     }
 
     private func isConfirmed() -> Bool {
@@ -99,8 +99,8 @@ struct ClusterRecoverCommand: ParsableCommand {
         let begin = Date()
         while true {
             let report = try waitFor { try await client.report() }
-            if report.cluster.formed, report.leaderlessCount == report.withoutCopy.count {
-                guard let text = report.withoutCopyText else { return }
+            if report.cluster.formed, report.leaderlessCount == report.withoutReplica.count {
+                guard let text = report.withoutReplicaText else { return }
                 throw CommandFailure(.unavailable, "the other shards have recovered. " + text)
             }
             guard Date().timeIntervalSince(begin) < Self.patience else {
@@ -116,7 +116,7 @@ struct ClusterRecoverCommand: ParsableCommand {
 
 extension StatusReport {
     /// Shards whose nodes are all gone.
-    var withoutCopy: [Shard] {
+    var withoutReplica: [Shard] {
         let alive = nodes.filter(\.isAlive).map(\.id)
         return shards.filter { shard in
             !shard.replicas.contains { alive.contains($0.node) }
@@ -124,15 +124,15 @@ extension StatusReport {
         }
     }
 
-    var withoutCopyText: String? {
-        let gone = withoutCopy
+    var withoutReplicaText: String? {
+        let gone = withoutReplica
         guard !gone.isEmpty else { return nil }
         return
             "No replica is left of these shards: \(gone.map { "\($0.id)" }.joined(separator: ", ")). Bring "
             + "back one of their nodes, or restore a backup into a new cluster."
     }
 
-    /// Shards, and the directory, that no live node leads.
+    /// Shards, and the metadata, that no live node leads.
     var leaderlessCount: Int {
         let alive = nodes.filter(\.isAlive).map(\.id)
         return ([directory].compactMap { $0 } + shards).count { shard in

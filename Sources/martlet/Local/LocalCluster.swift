@@ -8,29 +8,29 @@ import Primitives
 import Runtime
 import Settings
 
-/// A cluster of processes on this machine, kept in one folder: `local.json`, `secret`, and
+/// A cluster of processes on this machine, kept in one directory: `local.json`, `secret`, and
 /// `node-1` … `node-N`, each with its `node.toml`, `node.log` and `data`.
 struct LocalCluster {
-    let folder: String
+    let directory: String
     private(set) var state: LocalState
-    private let lock: FolderLock?
+    private let lock: DirectoryLock?
     /// Whether this command has generated the secret.
     private var hasNewSecret = false
 
     static let readySeconds: Double = 30
     private static let stopSeconds: Double = 15
 
-    /// Opens the cluster of `folder`, which must exist; one command at a time holds it, unless it only reads.
-    init(existing folder: String, isReadOnly: Bool = false) throws {
-        let path = Self.absolute(folder)
+    /// Opens the cluster of `directory`, which must exist; one command at a time holds it, unless it only reads.
+    init(existing directory: String, isReadOnly: Bool = false) throws {
+        let path = Self.absolute(directory)
         guard let data = FileManager.default.contents(atPath: path + "/local.json") else {
             throw CommandFailure(
                 .usage,
-                "\(folder) holds no local cluster; make one with: "
-                    + "martlet local start --dir \(folder)")
+                "\(directory) holds no local cluster; make one with: "
+                    + "martlet local start --dir \(directory)")
         }
-        self.folder = path
-        lock = isReadOnly ? nil : try FolderLock(path + "/local.lock")
+        self.directory = path
+        lock = isReadOnly ? nil : try DirectoryLock(path + "/local.lock")
         do {
             state = try JSONDecoder().decode(LocalState.self, from: data)
         } catch {
@@ -42,33 +42,33 @@ struct LocalCluster {
         }
     }
 
-    /// Lays out a new cluster in `folder`: its secret and each node's folder and configuration.
-    init(new folder: String, state: LocalState) throws {
-        let path = Self.absolute(folder)
-        self.folder = path
+    /// Lays out a new cluster in `directory`: its secret and each node's directory and configuration.
+    init(new directory: String, state: LocalState) throws {
+        let path = Self.absolute(directory)
+        self.directory = path
         self.state = state
         do {
-            try FileSystem.makeFolder(path)
+            try FileSystem.makeDirectory(path)
         } catch {
-            throw CommandFailure(.folder, "\(path) can't be created: \(error.reason)")
+            throw CommandFailure(.directory, "\(path) can't be created: \(error.reason)")
         }
-        lock = try FolderLock(path + "/local.lock")
+        lock = try DirectoryLock(path + "/local.lock")
         try writeSecret()
         hasNewSecret = true
         for node in state.nodes { try layOut(node.number, seeds: state.nodes) }
         try save()
     }
 
-    /// Makes a node's folder and configuration.
+    /// Makes a node's directory and configuration.
     private func layOut(_ number: Int, seeds: [LocalState.Node]) throws {
         try FileManager.default.createDirectory(
-            atPath: nodeFolder(number), withIntermediateDirectories: true)
+            atPath: nodeDirectory(number), withIntermediateDirectories: true)
         try Data(configuration(of: number, seeds: seeds).utf8)
             .write(to: URL(filePath: configurationPath(number)))
     }
 
-    static func exists(in folder: String) -> Bool {
-        FileManager.default.fileExists(atPath: absolute(folder) + "/local.json")
+    static func exists(in directory: String) -> Bool {
+        FileManager.default.fileExists(atPath: absolute(directory) + "/local.json")
     }
 
     var report: LocalReport {
@@ -90,7 +90,7 @@ struct LocalCluster {
                     plainPort: state.plainPort(node.number),
                     adminPort: state.adminPort(node.number),
                     sentinelPort: state.sentinelPort(node.number),
-                    replicaPort: state.replicaPort(node.number), dir: nodeFolder(node.number))
+                    replicaPort: state.replicaPort(node.number), dir: nodeDirectory(node.number))
             })
     }
 
@@ -138,7 +138,7 @@ struct LocalCluster {
         guard seeds.contains(where: { process($0.number)?.state ?? .gone != .gone }) else {
             throw CommandFailure(
                 .unavailable,
-                "no running node to join; first run: martlet local start --dir \(folder)"
+                "no running node to join; first run: martlet local start --dir \(directory)"
             )
         }
         try state.checkPorts(of: Array(numbers), beside: seeds.map(\.number))
@@ -207,9 +207,9 @@ struct LocalCluster {
 
     // MARK: Processes
 
-    private func nodeFolder(_ number: Int) -> String { "\(folder)/node-\(number)" }
-    private func configurationPath(_ number: Int) -> String { nodeFolder(number) + "/node.toml" }
-    private func logPath(_ number: Int) -> String { nodeFolder(number) + "/node.log" }
+    private func nodeDirectory(_ number: Int) -> String { "\(directory)/node-\(number)" }
+    private func configurationPath(_ number: Int) -> String { nodeDirectory(number) + "/node.toml" }
+    private func logPath(_ number: Int) -> String { nodeDirectory(number) + "/node.log" }
 
     private func process(_ number: Int) -> NodeProcess? {
         state.nodes[number - 1].pid.map {
@@ -321,7 +321,7 @@ struct LocalCluster {
             }
             usleep(100_000)
         }
-        // A node whose folder was emptied has another id than before.
+        // A node whose directory was emptied has another id than before.
         for number in numbers where state.nodes[number - 1].isRemoved != true {
             let client = adminClient(number)
             state.nodes[number - 1].id = try waitFor { try await client.report() }.node
@@ -383,10 +383,10 @@ struct LocalCluster {
     private func save() throws {
         let text = try jsonText(state)
         do {
-            try FileSystem.replace(folder + "/local.json", with: Array(text.utf8))
+            try FileSystem.replace(directory + "/local.json", with: Array(text.utf8))
         } catch {
             throw CommandFailure(
-                .folder, "\(folder)/local.json can't be written: \(error.reason)")
+                .directory, "\(directory)/local.json can't be written: \(error.reason)")
         }
     }
 
@@ -395,18 +395,18 @@ struct LocalCluster {
         let secret = (0..<4).map { _ in hexadecimal(generator.next(), digitCount: 16) }.joined()
         guard
             FileManager.default.createFile(
-                atPath: folder + "/secret", contents: Data((secret + "\n").utf8),
+                atPath: directory + "/secret", contents: Data((secret + "\n").utf8),
                 attributes: [.posixPermissions: 0o600])
-        else { throw CommandFailure(.folder, "\(folder)/secret can't be written") }
+        else { throw CommandFailure(.directory, "\(directory)/secret can't be written") }
     }
 
     private func configuration(of number: Int, seeds: [LocalState.Node]) -> String {
         let seeds = seeds.map { "\"127.0.0.1:\(state.peerPort($0.number))\"" }
         return """
-            # Node \(number) of the local cluster in \(folder).
+            # Node \(number) of the local cluster in \(directory).
             [node]
             name = "node-\(number)"
-            data-dir = "\(nodeFolder(number))/data"
+            data-dir = "\(nodeDirectory(number))/data"
 
             [listen]
             cluster = "127.0.0.1:\(state.clusterPort(number))"
@@ -416,7 +416,7 @@ struct LocalCluster {
 
             [cluster]
             name = "local"
-            secret = "file:\(folder)/secret"
+            secret = "file:\(directory)/secret"
             seeds = [\(seeds.joined(separator: ", "))]
 
             """
@@ -429,7 +429,7 @@ struct LocalCluster {
 }
 
 /// Held by one process at a time, until this value goes away or the process ends.
-final class FolderLock: Sendable {
+final class DirectoryLock: Sendable {
     private let descriptor: Int32
 
     /// Waits until no other process holds it.
@@ -437,7 +437,7 @@ final class FolderLock: Sendable {
         descriptor = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else {
             let reason = unsafe String(cString: strerror(errno))
-            throw CommandFailure(.folder, "\(path) can't be locked: \(reason)")
+            throw CommandFailure(.directory, "\(path) can't be locked: \(reason)")
         }
     }
 

@@ -17,7 +17,7 @@ struct LocalCommand: ParsableCommand {
             Stop.self,
         ])
 
-    struct FolderOptions: ParsableArguments {
+    struct DirectoryOptions: ParsableArguments {
         @Option(help: "The cluster's directory.", completion: .directory)
         var dir: String
 
@@ -51,7 +51,7 @@ struct LocalCommand: ParsableCommand {
                 "Start the cluster or its stopped nodes, and wait until all are ready.",
             discussion: ProcessStatus.help)
 
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
 
         @Option(
             help:
@@ -84,32 +84,32 @@ struct LocalCommand: ParsableCommand {
             try cluster.start()
             let missingCount = (nodes ?? 0) - cluster.state.nodes.count
             if missingCount > 0 { try cluster.add(missingCount) }
-            try folder.show(cluster.report)
+            try directory.show(cluster.report)
         }
 
         private func openOrMake() throws -> LocalCluster {
             let flags = settings.map { "--\($0)" }
-            guard LocalCluster.exists(in: folder.dir) else {
+            guard LocalCluster.exists(in: directory.dir) else {
                 let state = LocalState(
                     basePort: basePort ?? 7000, nodeCount: nodes ?? 3, flags: flags)
                 try state.checkPorts(of: state.nodes.map(\.number), beside: [])
-                return try LocalCluster(new: folder.dir, state: state)
+                return try LocalCluster(new: directory.dir, state: state)
             }
-            let cluster = try LocalCluster(existing: folder.dir)
+            let cluster = try LocalCluster(existing: directory.dir)
             let state = cluster.state
             guard basePort ?? state.basePort == state.basePort,
                 flags.isEmpty || flags == state.flags
             else {
                 throw CommandFailure(
                     .usage,
-                    "\(folder.dir) holds a cluster of \(state.nodes.count) nodes at base port "
+                    "\(directory.dir) holds a cluster of \(state.nodes.count) nodes at base port "
                         + "\(state.basePort), whose ports and settings stay: leave out --base-port and --set, "
                         + "or take another --dir")
             }
             guard nodes ?? state.nodes.count >= state.nodes.count else {
                 throw CommandFailure(
                     .usage,
-                    "\(folder.dir) holds a cluster of \(state.nodes.count) nodes, counting removed ones, and --nodes "
+                    "\(directory.dir) holds a cluster of \(state.nodes.count) nodes, counting removed ones, and --nodes "
                         + "can only add to them: leave it out, or take another --dir")
             }
             return cluster
@@ -123,53 +123,53 @@ struct LocalCommand: ParsableCommand {
                 Rebalancing starts after a minute. To remove a node: martlet cluster remove node-4 --connect \
                 127.0.0.1:7080
                 """)
-        @OptionGroup var folder: FolderOptions
-        func run() throws { try folder.change { cluster in try cluster.add(1) } }
+        @OptionGroup var directory: DirectoryOptions
+        func run() throws { try directory.change { cluster in try cluster.add(1) } }
     }
 
     struct Status: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show the nodes' processes.")
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
         func run() throws {
-            let cluster = try LocalCluster(existing: folder.dir, isReadOnly: true)
-            try folder.show(cluster.reportWithProgress())
+            let cluster = try LocalCluster(existing: directory.dir, isReadOnly: true)
+            try directory.show(cluster.reportWithProgress())
         }
     }
 
     struct Kill: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Kill a node with SIGKILL.")
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
         @OptionGroup var node: NodeOptions
-        func run() throws { try folder.change { cluster in try cluster.kill(node.number) } }
+        func run() throws { try directory.change { cluster in try cluster.kill(node.number) } }
     }
 
     struct Pause: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Pause a node with SIGSTOP.")
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
         @OptionGroup var node: NodeOptions
-        func run() throws { try folder.change { cluster in try cluster.pause(node.number) } }
+        func run() throws { try directory.change { cluster in try cluster.pause(node.number) } }
     }
 
     struct Resume: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Resume a paused node with SIGCONT.")
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
         @OptionGroup var node: NodeOptions
-        func run() throws { try folder.change { cluster in try cluster.resume(node.number) } }
+        func run() throws { try directory.change { cluster in try cluster.resume(node.number) } }
     }
 
     struct Restart: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Restart a node gracefully, and wait until it responds.")
-        @OptionGroup var folder: FolderOptions
+        @OptionGroup var directory: DirectoryOptions
         @OptionGroup var node: NodeOptions
-        func run() throws { try folder.change { cluster in try cluster.restart(node.number) } }
+        func run() throws { try directory.change { cluster in try cluster.restart(node.number) } }
     }
 
     struct Stop: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Stop all nodes with SIGTERM, keeping their data.")
-        @OptionGroup var folder: FolderOptions
-        func run() throws { try folder.change { cluster in cluster.stop() } }
+        @OptionGroup var directory: DirectoryOptions
+        func run() throws { try directory.change { cluster in cluster.stop() } }
     }
 }

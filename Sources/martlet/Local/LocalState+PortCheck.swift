@@ -3,7 +3,7 @@ import EventLoop
 import Primitives
 
 extension LocalState {
-    /// Refuses nodes that could not start, before they have folders: their settings and numbers would stay.
+    /// Refuses nodes that could not start, before they have directories: their settings and numbers would stay.
     ///
     /// - Parameters:
     ///   - new: The numbers of the nodes that are to come.

@@ -1,7 +1,7 @@
 import Admin
 import FoundationEssentials
 
-/// What a local cluster's folder remembers of it, in `local.json`.
+/// What a local cluster's directory remembers of it, in `local.json`.
 struct LocalState: Codable, Equatable, Sendable {
     struct Node: Codable, Equatable, Sendable {
         /// 1…N.

@@ -21,7 +21,7 @@ struct NodeProcess: Sendable {
 
     var state: State {
         let line = Self.commandLine(of: pid)
-        // A process that is ending has none any more, and may hold its data folder's lock all the same.
+        // A process that is ending has none any more, and may hold its data directory's lock all the same.
         guard line.isEmpty || line.split(separator: 0).contains(where: isConfiguration) else {
             return .gone
         }

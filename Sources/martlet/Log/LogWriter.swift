@@ -30,7 +30,7 @@ final class LogWriter: @unchecked Sendable {
             descriptor = Self.open(path)
             guard descriptor >= 0 else {
                 let reason = unsafe String(cString: strerror(errno))
-                throw CommandFailure(.folder, "log.file \(path) can't be opened: \(reason)")
+                throw CommandFailure(.directory, "log.file \(path) can't be opened: \(reason)")
             }
         }
         Hangup.watch()

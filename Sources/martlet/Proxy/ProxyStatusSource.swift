@@ -36,7 +36,7 @@ struct ProxyStatusSource: StatusSource {
 
     func report() throws -> StatusReport { throw noAdminAPI }
     func history() throws -> HistoryReport { throw noAdminAPI }
-    func request(_ wish: ClusterWish) throws -> String? { throw noAdminAPI }
+    func request(_ request: AdminRequest) throws -> String? { throw noAdminAPI }
 
     private var noAdminAPI: HTTPRefusal { HTTPRefusal(.notFound, "a proxy has no admin API") }
 

@@ -84,7 +84,9 @@ private final class ReplaceableSource: StatusSource, @unchecked Sendable {
     func report() async throws -> StatusReport { try await current.report() }
     func history() async throws -> HistoryReport { try await current.history() }
     func metrics() async throws -> String { try await current.metrics() }
-    func request(_ wish: ClusterWish) async throws -> String? { try await current.request(wish) }
+    func request(_ request: AdminRequest) async throws -> String? {
+        try await current.request(request)
+    }
     func observePrefixes(seconds: Int) async throws -> String? {
         try await current.observePrefixes(seconds: seconds)
     }

@@ -314,12 +314,12 @@ final class CredentialWatch: @unchecked Sendable {
 
     private func readTLSFiles() -> [[UInt8]?] {
         guard tls.mode != .off else { return [] }
-        let folder = tls.authorityFolder.flatMap { folder in
-            (try? FileSystem.names(in: folder))?.sorted().map { folder + "/" + $0 }
+        let directory = tls.authorityDirectory.flatMap { directory in
+            (try? FileSystem.names(in: directory))?.sorted().map { directory + "/" + $0 }
         }
         return
             ([tls.certificatePath, tls.keyPath, tls.authorityPath].compactMap { $0 }
-            + (folder ?? []))
+            + (directory ?? []))
             .map(Self.contents(of:))
     }
 

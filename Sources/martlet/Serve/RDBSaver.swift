@@ -21,14 +21,14 @@ struct RDBSaver {
     }
 
     /// See ``NodeConfiguration/saveRDB``.
-    func run(node: NodeID, redisVersion: String?, over channel: RDBChannel) -> RDBSaveOutcome {
+    func run(node: NodeID, redisVersion: String?, over bridge: RDBBridge) -> RDBSaveOutcome {
         // Nodes may share a directory. Each replaces what its own interrupted save has left.
         let partial = "\(path).\(node).partial"
         func export(_ format: RDBFormat) throws -> ExportSummary {
             var options = Exporter.Options(
                 format: format, shardedDatabase: 0, temporaryDirectory: spoolDirectory)
             options.keepsDocuments = redisVersion.map(SyncExport.hasJSON) ?? true
-            return try Exporter.save(asking: channel.ask, to: partial, options: options)
+            return try Exporter.save(asking: bridge.ask, to: partial, options: options)
         }
         do {
             guard try isReplaceable() else {

@@ -7,11 +7,11 @@ import Runtime
 import Synchronization
 import Telemetry
 
-/// Asks a running node's home core, on its own thread, for the admin listener.
+/// Asks a running node's control plane, on its own thread, for the admin listener.
 struct RuntimeStatusSource: StatusSource {
     let runtime: NodeRuntime
     let credentials: CredentialWatch
-    let folder: FolderMeter
+    let directory: DirectoryMeter
     let tasks: TaskThread
     /// When the process started.
     let startedAt: Moment
@@ -74,7 +74,7 @@ struct RuntimeStatusSource: StatusSource {
             isReady: StatusReport(status).missing.isEmpty,
             peers: states.map { state in
                 (state.rawValue, status.nodes.count { !$0.isSelf && $0.health == state })
-            }, process: process, folder: folder.latest())
+            }, process: process, directory: directory.latest())
         node.progress = status.nodes.first { $0.isSelf }?.progress
         let proxies = try await answer { reply in runtime.proxyCounts(reply) }
         node.proxies = proxies
@@ -88,8 +88,8 @@ struct RuntimeStatusSource: StatusSource {
         return MetricsText.page(reports, node, version: Program.version)
     }
 
-    func request(_ wish: ClusterWish) async throws -> String? {
-        try await answer { reply in runtime.request(wish) { reply($0) } }
+    func request(_ request: AdminRequest) async throws -> String? {
+        try await answer { reply in runtime.request(request) { reply($0) } }
     }
 
     func observePrefixes(seconds: Int) async throws -> String? {

@@ -65,8 +65,8 @@ struct ServeCommand: ParsableCommand {
         let loaded = configuration.settings
         let isRepeatable = ![config, loaded.secretFile?.path, loaded.proxySecretFile?.path]
             .contains { $0.map(CredentialWatch.isStream) == true }
-        let foundsAlone = !service || loaded.cluster.isStandalone
-        let redisData = try RedisData(configuration, foundsAlone: foundsAlone)
+        let bootstrapsAlone = !service || loaded.cluster.isStandalone
+        let redisData = try RedisData(configuration, bootstrapsAlone: bootstrapsAlone)
         guard !check else {
             let credentials = try watchCredentials(of: loaded, log: { _, _ in })
             if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
@@ -92,7 +92,7 @@ struct ServeCommand: ParsableCommand {
         defer { writer.flush() }
         try NodeServer(
             settings: loaded, access: configuration.access, writer: writer,
-            foundsAlone: foundsAlone, mayHaveLostData: loaded.secret != nil && !newSecret
+            bootstrapsAlone: bootstrapsAlone, mayHaveLostData: loaded.secret != nil && !newSecret
         )
         .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
     }
@@ -115,19 +115,19 @@ private struct NodeServer {
     let settings: NodeSettings
     let access: SocketOnlyAccess
     /// Whether a new node without seeds becomes a cluster of its own.
-    let foundsAlone: Bool
+    let bootstrapsAlone: Bool
     /// False if the node can't have had peers: they need its secret.
     let mayHaveLostData: Bool
     let logger: Logger
     let startedAt = SystemClock.now()
 
     init(
-        settings: NodeSettings, access: SocketOnlyAccess, writer: LogWriter, foundsAlone: Bool,
+        settings: NodeSettings, access: SocketOnlyAccess, writer: LogWriter, bootstrapsAlone: Bool,
         mayHaveLostData: Bool
     ) {
         self.settings = settings
         self.access = access
-        self.foundsAlone = foundsAlone
+        self.bootstrapsAlone = bootstrapsAlone
         self.mayHaveLostData = mayHaveLostData
         logger = Logger(label: "martlet") { _ in
             LineLogHandler(
@@ -176,7 +176,7 @@ private struct NodeServer {
                 configuration.rdbLocation = location
                 configuration.saveRDB = { saver.run(node: $0, redisVersion: $1, over: $2) }
             }
-            configuration.foundsAlone = foundsAlone
+            configuration.bootstrapsAlone = bootstrapsAlone
             configuration.mayHaveLostData = mayHaveLostData
             runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {
@@ -192,7 +192,7 @@ private struct NodeServer {
         ServiceManager.notifyReady()
         let reason = runtime.run()
         watch.cancel()
-        source.folder.end()
+        source.directory.end()
         try report(reason)
     }
 
@@ -224,7 +224,7 @@ private struct NodeServer {
         var skipCount = 0
         while !Task.isCancelled {
             // So that it is measured again, for the other nodes.
-            _ = source.folder.latest()
+            _ = source.directory.latest()
             guard skipCount == 0 else {
                 skipCount -= 1
                 await source.tasks.sleep(milliseconds: 1000)
@@ -274,7 +274,9 @@ private struct NodeServer {
             try credentials.start(publish: { runtime.use($0) }, reload: reload)
             let source = RuntimeStatusSource(
                 runtime: runtime, credentials: credentials,
-                folder: try FolderMeter(path: settings.dataDirectory) { runtime.measured($0) },
+                directory: try DirectoryMeter(path: settings.dataDirectory) {
+                    runtime.measured($0)
+                },
                 tasks: try admin.tasks(),
                 startedAt: startedAt)
             try admin.serve(from: source)
@@ -316,7 +318,7 @@ extension ProcessStatus {
     init(_ error: StartError) {
         self =
             switch error {
-            case .folderInUse, .folderUnusable: .folder
+            case .directoryInUse, .directoryUnusable: .directory
             case .portTaken, .listenerRefused, .socketRefused, .noSuchPort: .unavailable
             case .newerFormat, .corrupt, .identity: .badData
             case .tooFewDescriptors, .system: .internalError

@@ -10,7 +10,7 @@ import Sessions
 enum SyncExport {
     /// See ``NodeConfiguration/exportRDB``. The protocol has no warnings, so losses go to the log.
     static func run(
-        _ request: RDBRequest, over channel: RDBChannel, log: (LogLevel, String) -> Void
+        _ request: RDBRequest, over bridge: RDBBridge, log: (LogLevel, String) -> Void
     ) -> String? {
         var options = Exporter.Options(
             format: format(for: request.redisVersion), shardedDatabase: 0,
@@ -18,7 +18,7 @@ enum SyncExport {
         options.keepsDocuments = request.redisVersion.map(hasJSON) ?? false
         do throws(BackupFailure) {
             let summary = try Exporter.run(
-                ExportRelay(ask: channel.ask, send: channel.send),
+                ExportRelay(ask: bridge.ask, send: bridge.send),
                 isFunctionsOnly: request.isFunctionsOnly, options: options)
             for (loss, keys) in summary.losses {
                 log(

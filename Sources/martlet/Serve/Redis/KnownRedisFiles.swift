@@ -54,7 +54,7 @@ struct KnownRedisFiles {
     func replace(with files: [RedisFile]) throws(SystemError) {
         let wanted = files.map(\.fingerprint)
         guard wanted != fingerprints else { return }
-        try FileSystem.makeFolder(directory)
+        try FileSystem.makeDirectory(directory)
         try FileSystem.replace(
             directory + "/" + Self.name, with: wanted.flatMap { Array(($0 + "\n").utf8) })
     }

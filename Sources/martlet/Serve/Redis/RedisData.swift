@@ -28,7 +28,7 @@ struct RedisData {
     private var markerPath: String { settings.dataDirectory + "/import-incomplete" }
 
     /// Only reads. Throws if the node would start without data that Redis had.
-    init(_ configuration: ServeConfiguration, foundsAlone: Bool) throws(CommandFailure) {
+    init(_ configuration: ServeConfiguration, bootstrapsAlone: Bool) throws(CommandFailure) {
         settings = configuration.settings
         savedLocation = configuration.rdbLocation
         origin = configuration.rdbLocation.map {
@@ -64,7 +64,7 @@ struct RedisData {
                     + "Put the file back, or use a new data directory")
         }
         guard let rdb = rdbs.first else { return }
-        guard foundsAlone, settings.cluster.seeds.isEmpty,
+        guard bootstrapsAlone, settings.cluster.seeds.isEmpty,
             settings.literals["cluster.bootstrap"] == nil
         else {
             // A replacement node finds its predecessor's file, and gets newer data from the cluster.
@@ -103,7 +103,7 @@ struct RedisData {
                     "\(group.count) keys would be lost, since \(group.reason). To load the others, move the file elsewhere, "
                         + "start the node, and run 'martlet import' on it")
             }
-            try FileSystem.makeFolder(settings.dataDirectory)
+            try FileSystem.makeDirectory(settings.dataDirectory)
             // The node's own lock covers neither the marker's creation nor its removal.
             let lock = unsafe open(settings.dataDirectory, O_RDONLY | O_CLOEXEC)
             guard lock >= 0 else { throw SystemError.last("open \(settings.dataDirectory)") }
@@ -111,7 +111,8 @@ struct RedisData {
             guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK,
                 Self.hasContents(markerPath) || Self.isNewNode(in: settings.dataDirectory)
             else {
-                throw CommandFailure(.folder, "another process is using \(settings.dataDirectory)")
+                throw CommandFailure(
+                    .directory, "another process is using \(settings.dataDirectory)")
             }
             try FileSystem.replace(markerPath, with: Self.marker(for: path))
             let (outcome, reports) = try run(importer, log: log)
@@ -142,7 +143,7 @@ struct RedisData {
         } catch {
             let failure = error as? any ExitFailure
             throw CommandFailure(
-                failure?.status ?? (error as? StartError).map(ProcessStatus.init) ?? .folder,
+                failure?.status ?? (error as? StartError).map(ProcessStatus.init) ?? .directory,
                 "\(path) can't be imported: \(failure?.description ?? "\(error)")")
         }
     }

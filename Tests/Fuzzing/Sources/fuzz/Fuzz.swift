@@ -17,9 +17,9 @@ public func initialize(
     _ argumentCount: UnsafeMutablePointer<Int32>,
     _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>>
 ) -> Int32 {
-    guard let folder = unsafe getenv("MARTLET_FUZZ_SEEDS") else { return 0 }
+    guard let directory = unsafe getenv("MARTLET_FUZZ_SEEDS") else { return 0 }
     for (number, seed) in target.seeds.enumerated() {
-        let path = unsafe "\(String(cString: folder))/seed-\(number)"
+        let path = unsafe "\(String(cString: directory))/seed-\(number)"
         guard let file = unsafe fopen(path, "w") else { fatalError("\(path) can't be written") }
         unsafe fwrite(seed, 1, seed.count, file)
         unsafe fclose(file)
