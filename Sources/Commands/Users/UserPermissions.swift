@@ -138,6 +138,14 @@ package enum ScriptPermissions {
 
     /// How many bytes the command's name has, in a first word that has permissions, the ``replicaPortMark`` or a ``ScriptSeed``.
     package static func nameByteCount(in word: Span<UInt8>) -> Int? {
+        // The usual word is a short name alone. Every letter has bit 6 set, and no mark has.
+        if (4...8).contains(word.count),
+            word.littleEndian(UInt32.self, at: 0)
+                & word.littleEndian(UInt32.self, at: word.count - 4)
+                & 0x4040_4040 == 0x4040_4040
+        {
+            return nil
+        }
         for index in 0..<min(word.count, nameByteLimit + 1) where word[index] <= ScriptSeed.mark {
             return index
         }

@@ -82,8 +82,8 @@ extension CommandExecutor {
             }
             if script.canRollBack { Self.limitMemory(of: &script, request, &context) }
         }
-        var job = Self.makeJob(
-            call, program, for: script, featureVersion: machine.featureVersion, context)
+        var job = Self.makeJob(call, program, seed: script.seed, context)
+        Self.configure(&job, for: script, featureVersion: machine.featureVersion)
         if script.canRollBack { job.memoryLimit = context.scriptTerms.memoryLimit }
         if context.inlineWork < .max {
             let left = context.inlineWork(after: request)
@@ -166,19 +166,24 @@ extension CommandExecutor {
     /// The Lua job of a run or a trial run, with the default memory limit and no inline work limit.
     @inline(__always)
     static func makeJob(
-        _ call: ScriptCall, _ program: LuaProgram, for script: borrowing ScriptRun,
-        featureVersion: UInt16,
+        _ call: ScriptCall, _ program: LuaProgram, seed: UInt64,
         _ context: borrowing ExecutionContext
     ) -> LuaEngine.Job {
-        var job = LuaEngine.Job(
-            program, function: call.function, keyCount: call.keyCount, seed: script.seed,
+        LuaEngine.Job(
+            program, function: call.function, keyCount: call.keyCount, seed: seed,
             workLimit: Int(context.scriptTerms.workLimit))
+    }
+
+    /// Completes the job in place, because returning a modified one copies it.
+    @inline(__always)
+    static func configure(
+        _ job: inout LuaEngine.Job, for script: borrowing ScriptRun, featureVersion: UInt16
+    ) {
         if let permissions = script.permissions {
             job.check = { check($0, by: permissions, at: featureVersion) }
         }
         job.endsAtLongReply = script.canRollBack
         if featureVersion >= FeatureVersion.garbageCollection { job.garbage = .collected }
-        return job
     }
 
     /// Commits or rolls back a script that has ended after `work`.

@@ -65,8 +65,8 @@ extension CommandExecutor {
                 seed: context.seed, mayWrite: !call.flags.contains(.noWrites),
                 lacksMemory: lacksMemory, counts: true, isMeasured: false,
                 permissions: permissions(in: request[0]), canRollBack: true, before: (0, 0)))
-        var job = Self.makeJob(
-            call, program, for: trial.script, featureVersion: machine.featureVersion, context)
+        var job = Self.makeJob(call, program, seed: trial.script.seed, context)
+        Self.configure(&job, for: trial.script, featureVersion: machine.featureVersion)
         // Keeping only the draws that lead to no write would bias the script against writing.
         job.refusesDraws = true
         job.inlineWorkLimit = inlineWork / ScriptTerms.workOfUnit
