@@ -1,9 +1,11 @@
 import Consensus
 import Expectations
+import Gossip
 import NodeProtocol
 import Primitives
 import RESP
 import Testing
+import Topology
 
 @testable import Node
 @testable import Sessions
@@ -19,6 +21,11 @@ import Testing
         let rig = try ClusterRig(count: 4, spareCount: 1) { $1.batchingLoad = (0, 1) }
         (self.rig, writer) = (rig, rig.connect(0, .plain))
         readers = (0..<3).map { _ in rig.connect(3, .plain) }
+        rig.tell(3, .usersAreCurrent(rig.metadata(3)))
+        let term = try require(rig.inspect(0)).term
+        rig.tell(
+            3,
+            .leaderHints([LeaderHint(group: GroupID(1), term: term, leader: ClusterRig.nodeID(0))]))
     }
 
     /// Each reader sends `commands` in one turn, after a new value has been written. Many rounds reach every replica.
@@ -66,7 +73,7 @@ import Testing
         expect(rig.counters(3).delegatedReads, equals: before)
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 2000)
-        read([get]) { $0 }
+        read([get], rounds: 60) { $0 }
         expect(rig.counters(3).delegatedReads > before)
     }
 
