@@ -11,7 +11,7 @@ import pytest
 from harness import wait_until
 from test_recovery import recover
 from test_spread import SETTINGS, client_of, connect, key_counts, martlet, spread
-from test_spread_combinations import SHARDS, key_of, leader_of, set_back_clock
+from test_spread_combinations import SHARDS, clock_lag, key_of, leader_of, set_back_clock
 
 RETENTION = ("journal.segment-size=4mb", "journal.retention=1d", "journal.retention-min-free=1mb")
 NOW = "local time = redis.call('TIME') local now = time[1] * 1e6 + time[2] "
@@ -177,7 +177,7 @@ def test_the_lead_of_time_survives_a_restart_from_snapshots():
         nodes.hold_leaders()
         spread(nodes, "--add", "cache:")
         set_back_clock(nodes, 0)
-        client, key = client_of(nodes), key_of("cache:", 2)
+        client, key = client_of(nodes), key_of("cache:", min(SHARDS, key=lambda shard: clock_lag(nodes, shard)))
         client.eval(STORE_TIME, 1, key)
         client.eval(STORE_TIME, 2, key, "home")
         lead = NOW + "redis.call('SET', 'home', 1, 'PX', 1000) return now / 1000 - redis.call('PEXPIRETIME', 'home') + 1000"

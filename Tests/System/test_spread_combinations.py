@@ -35,8 +35,23 @@ def leader_of(nodes, shard):
     return next(node["number"] for node in nodes.nodes if address.endswith(f":{node['cluster_port']}"))
 
 
+def clock_lag(nodes, shard):
+    """A lower bound of how many seconds the shard's clock is behind."""
+    def deadline():
+        with nodes.connect(leader_of(nodes, shard)) as link:
+            link.run("SET", key, 1, "PX", 60_000)
+            reply = link.run("PEXPIRETIME", key)
+            link.run("DEL", key)
+        return reply.startswith(b":") and max(0, int(reply[1:]))
+
+    key, before = key_of("awake:", shard), time.time()
+    return before + 60 - wait_until(deadline, 10, "the shard has a leader") / 1000
+
+
 def set_back_clock(nodes, shard):
-    """The followers take the last heartbeat for the present when they resume, so the shard's clock loses their pause."""
+    """The followers take the last heartbeat for the present when they resume, so the shard's clock loses their pause.
+
+    So do the clocks of the leader's other shards, if they are awake."""
     leader = leader_of(nodes, shard)
     with nodes.connect(leader) as link:
         link.run("SET", key_of("awake:", shard), "1")
