@@ -69,7 +69,7 @@ struct IncomingBatch {
         ends.reserveCapacity(ReadBatch.countLimit)
         var ahead = RequestsAhead(blank: RequestHints())
         var reader = PlainReader(for: client, touchesKeys: batch.options.touchesKeys, services)
-        var used = 0
+        var (used, selectedSlot, machine) = (0, SlotID?.none, StateMachine?.none)
         services.executor.calls.pause()
         services.executor.calls.begin()
         defer { services.executor.calls.pause() }
@@ -89,10 +89,11 @@ struct IncomingBatch {
             let command = PlainReader.Command(Int(hints.row), services)
             let location = KeyLocation(slot: slot, database: database)
             used += request.bytes.count
-            if let machine = Self.select(slot, on: follower, for: &reader, now: now, &replicas),
-                machine.slots.serves(slot),
-                reader.run(request, command, at: location, on: machine, &services)
-            {
+            if exchange(&selectedSlot, with: slot) != slot {
+                machine = Self.select(slot, on: follower, for: &reader, now: now, &replicas)
+                if machine?.slots.serves(slot) == false { machine = nil }
+            }
+            if let machine, reader.run(request, command, at: location, on: machine, &services) {
                 guard services.connections.writer.buffer.count <= ReadBatch.replyByteLimit else {
                     services.connections.writer.dropReply()
                     // One client's long value must not end the batch for the others.
@@ -114,6 +115,7 @@ struct IncomingBatch {
                 break
             } else {
                 reader = PlainReader(for: nil, touchesKeys: batch.options.touchesKeys, services)
+                selectedSlot = nil
             }
             ends.append(UInt32(services.connections.writer.buffer.count))
         }

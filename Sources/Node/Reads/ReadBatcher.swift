@@ -147,22 +147,29 @@ struct ReadBatcher: ~Copyable {
             return false
         }
         let (pipeline, firstRead) = (open.pipelines.count, open.reads.count)
-        var (used, batchCount) = (0, 0)
-        for (node, group, byteCount) in reads {
+        var (next, used, batchCount) = (0, 0, 0)
+        while next < reads.count {
+            let (node, group, _) = reads[next]
             let loopCount =
                 node == services.settings.nodeID
                 ? services.settings.loopCount : loopCounts[node] ?? 1
             let batch = batch(
                 to: Destination(node: node, loop: group.loop(of: loopCount), options: options),
                 FlowKey(connection: connection, group: group), follower)
-            open.reads.append((batch, open.batches[batch].count, byteCount))
-            open.batches[batch].bytes.append(copying: input.extracting(used..<used + byteCount))
-            open.batches[batch].count += 1
+            // Consecutive reads of one shard are copied together.
+            var (position, end) = (open.batches[batch].count, used)
+            repeat {
+                open.reads.append((batch, position, reads[next].byteCount))
+                (end, position, next) = (end + reads[next].byteCount, position + 1, next + 1)
+            } while next < reads.count && reads[next].group == group
+                && position < ReadBatch.countLimit
+            open.batches[batch].bytes.append(copying: input.extracting(used..<end))
+            open.batches[batch].count = position
             if open.batches[batch].pipelines.last != pipeline {
                 open.batches[batch].pipelines.append(pipeline)
                 batchCount += 1
             }
-            used += byteCount
+            used = end
         }
         if options.isOfOneClient { filling.removeLast() }
         let input = BatchedInput(suspending: index, before: input, lastRow: lastRow, &services)
@@ -344,14 +351,7 @@ struct ReadBatcher: ~Copyable {
             round.pipelines[number].batchCount -= 1
             let pipeline = round.pipelines[number]
             guard pipeline.batchCount == 0, pipeline.input.isWaiting(services) else { continue }
-            var (count, byteCount) = (0, 0)
-            for read in round.reads[pipeline.reads] {
-                guard let reply = round.batches[read.batch].reply,
-                    let range = reply.range(at: read.position)
-                else { break }
-                replies.append(copying: reply.frame.span.extracting(range))
-                (count, byteCount) = (count + 1, byteCount + read.byteCount)
-            }
+            let (count, byteCount) = collect(pipeline.reads, of: round, into: &replies)
             pipeline.input.answer(count, byteCount: byteCount, with: replies.span, &services)
             replies.removeAll(keepingCapacity: replies.count <= ReadBatch.replyByteLimit)
             if options.database == nil {
@@ -364,6 +364,30 @@ struct ReadBatcher: ~Copyable {
             pipeline.input.resume(
                 skipCount: count < pipeline.reads.count ? skipCount : 0, now: now, &services)
         }
+    }
+
+    /// Appends the replies to a pipeline's reads, up to the first that has none.
+    ///
+    /// - Returns: How many reads are answered, and their length.
+    private static func collect(
+        _ reads: Range<Int>, of round: borrowing Round, into replies: inout [UInt8]
+    ) -> (count: Int, byteCount: Int) {
+        var (next, byteCount) = (reads.lowerBound, 0)
+        while next < reads.upperBound, case let batch = round.reads[next].batch,
+            let reply = round.batches[batch].reply,
+            var run = reply.range(at: round.reads[next].position)
+        {
+            (next, byteCount) = (next + 1, byteCount + round.reads[next].byteCount)
+            // A pipeline's reads are adjacent in their batch.
+            while next < reads.upperBound, round.reads[next].batch == batch,
+                let range = reply.range(at: round.reads[next].position)
+            {
+                run = run.lowerBound..<range.upperBound
+                (next, byteCount) = (next + 1, byteCount + round.reads[next].byteCount)
+            }
+            replies.append(copying: reply.frame.span.extracting(run))
+        }
+        return (next - reads.lowerBound, byteCount)
     }
 
     private mutating func removeEnded() {
