@@ -19,6 +19,11 @@ def log(nodes: LocalCluster) -> str:
     return (pathlib.Path(nodes.nodes[0]["dir"]) / "node.log").read_text()
 
 
+def resident(nodes: LocalCluster) -> int:
+    """Asks the kernel, because INFO's figure may be a second old."""
+    return int(pathlib.Path(f"/proc/{nodes.nodes[0]['pid']}/statm").read_text().split()[1]) * mmap.PAGESIZE
+
+
 @suite.test
 def default_limit(nodes: LocalCluster) -> None:
     """a node limits its data by the machine's memory, and the nodes of a local cluster share that"""
@@ -47,18 +52,15 @@ def statistics(nodes: LocalCluster) -> None:
 def purge(nodes: LocalCluster) -> None:
     """after most keys are deleted, MEMORY DOCTOR advises MEMORY PURGE, and that makes the process smaller"""
     client = plain(nodes)
-
-    def resident() -> int:
-        return int(client.info("memory")["used_memory_rss"])
-
     # The keys that stay keep the heap from shrinking at its end.
     for number in range(200):
         client.setrange(f"large{number}", 1 << 20, "x")
     client.delete(*(f"large{number}" for number in range(200) if number % 20 != 19))
+    wait_until(lambda: client.info("memory")["used_memory"] < 32 << 20, 10, "the node has freed the deleted values")
     wait_until(lambda: b"try MEMORY PURGE" in client.execute_command("MEMORY", "DOCTOR"), 10, "the advice")
-    before = resident()
+    before = resident(nodes)
     assert client.memory_purge()
-    wait_until(lambda: resident() < before - (100 << 20), 10, "the process is smaller")
+    wait_until(lambda: resident(nodes) < before - (100 << 20), 10, "the process is smaller")
     wait_until(lambda: re.search(r"returned \d+ MB of free memory", log(nodes)), 10, "the log says so")
 
 
@@ -67,19 +69,14 @@ def drained_backlog(nodes: LocalCluster) -> None:
     """the memory of a drained backlog returns to the system without MEMORY PURGE"""
     with cluster(1, ["durability=periodic"]) as alone:
         client = plain(alone)
-
-        # INFO's figure may be a second old.
-        def resident() -> int:
-            return int(pathlib.Path(f"/proc/{alone.nodes[0]['pid']}/statm").read_text().split()[1]) * mmap.PAGESIZE
-
         # The keys between the jobs keep the heap from shrinking at its end.
         for number in range(200):
             client.eval("for i = 1, 64 do redis.call('RPUSH', KEYS[1], string.rep('j', 16000)) end", 1, "jobs")
             client.set(f"session{number}", "s" * 16000)
-        before = resident()
+        before = resident(alone)
         while client.llen("jobs"):
             client.ltrim("jobs", 500, -1)
-        wait_until(lambda: resident() < before - (100 << 20), 20, "the process is smaller")
+        wait_until(lambda: resident(alone) < before - (100 << 20), 20, "the process is smaller")
 
 
 @suite.test
