@@ -9,6 +9,9 @@ import CLibuv
 
     private static let closingTurns = 8
 
+    /// Whether clients' connections should read and encrypt in small steps, because each may stall with one step's bytes.
+    package var isShortOfMemory = false
+
     let raw: UnsafeMutablePointer<uv_loop_t>
     /// Shared by all sockets: what was read is handed on before the next read.
     let readBuffer: UnsafeMutableRawBufferPointer

@@ -29,6 +29,8 @@ final class TLSLayer {
 extension TCPConnection {
     /// What is encrypted before the socket is asked to take it.
     private static let encryptedByteCount = 64 << 10
+    /// The same while memory is short: one record.
+    private static let recordByteCount = 16 << 10
     /// More than that can only be answers of TLS itself, to somebody who doesn't read them.
     private static let outputByteLimit = 256 << 10
     /// The first byte of each handshake. No request of RESP or HTTP begins so.
@@ -94,9 +96,10 @@ extension TCPConnection {
 
     func send(_ bytes: Span<UInt8>, through layer: TLSLayer) -> Int {
         guard let session = layer.session else { return sendAsItIs(bytes) }
+        let step = takesSmallSteps ? Self.recordByteCount : Self.encryptedByteCount
         var sent = 0
         while sent < bytes.count, isAlive, session.isEstablished, !isFlushing {
-            let part = bytes.extracting(sent..<min(bytes.count, sent + Self.encryptedByteCount))
+            let part = bytes.extracting(sent..<min(bytes.count, sent + step))
             do throws(TLSFailure) {
                 try session.send(part)
             } catch {
@@ -120,7 +123,7 @@ extension TCPConnection {
         }
         var output: [UInt8] = []
         swap(&output, &session.output)
-        _ = sendAsItIs(output.span, holding: .max)
+        _ = sendAsItIs(output.span, holdsAll: true)
         output.removeAll(keepingCapacity: output.capacity <= 4096)
         swap(&output, &session.output)
     }

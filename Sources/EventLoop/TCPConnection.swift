@@ -8,7 +8,11 @@ package import Primitives
 /// so that they may be called while the owner's state is being changed.
 @safe package final class TCPConnection: LoopObject {
     /// How much of what the socket didn't take at once is kept until it does.
-    static let heldByteCount = 64 << 10
+    private static let heldByteCount = 64 << 10
+    /// The same for a client. Its owner can account for the rest, so this serves only to learn when the socket has room.
+    private static let heldClientByteCount = 1 << 10
+    /// A client's read while memory is short: just enough to show that a request is not small, or to hold a TLS record.
+    private static let smallReadByteCount = 17 << 10
     /// Consecutive full reads from one socket before other sockets are served.
     private static let readLimit = 32
     /// The most that is kept for ``onUnreadInput``: more than Linux's largest default receive buffer.
@@ -18,6 +22,8 @@ package import Primitives
 
     /// For its owner's use.
     package var tag: UInt64 = 0
+    /// Whether it is one of possibly thousands, whose memory adds up.
+    package var isClient = false
     /// What was read; valid only during the call.
     package var onReceive: ((TCPConnection, Span<UInt8>) -> Void)?
     /// ``send(_:)`` takes bytes again, after it took less than it was given.
@@ -243,16 +249,18 @@ package import Primitives
                 unsafe uv_read_stop(stream)
                 return
             }
-            let byteCount = unsafe recv(
-                descriptor, loop.readBuffer.baseAddress, Loop.readBufferByteCount, 0)
+            let limit = takesSmallSteps ? Self.smallReadByteCount : Loop.readBufferByteCount
+            let byteCount = unsafe recv(descriptor, loop.readBuffer.baseAddress, limit, 0)
             if byteCount > 0 {
                 didRead(byteCount)
             } else if byteCount == 0 || !Self.mayRetry {
                 endInput(byteCount == 0 ? nil : .last("read"))
             }
-            if byteCount < Loop.readBufferByteCount { return }
+            if byteCount < limit { return }
         }
     }
+
+    var takesSmallSteps: Bool { loop.isShortOfMemory && isClient }
 
     /// Whether the last system call's error is transient.
     private static var mayRetry: Bool { errno == EAGAIN || errno == EINTR || errno == ENOBUFS }
@@ -276,7 +284,7 @@ package import Primitives
         if let tls { send(bytes, through: tls) } else { sendAsItIs(bytes) }
     }
 
-    func sendAsItIs(_ bytes: Span<UInt8>, holding heldByteCount: Int = heldByteCount) -> Int {
+    func sendAsItIs(_ bytes: Span<UInt8>, holdsAll: Bool = false) -> Int {
         guard isOpen, unsafe held == nil, bytes.count > 0 else { return 0 }
         return unsafe bytes.withUnsafeBufferPointer { bytes in
             // While it is connecting, libuv queues the bytes.
@@ -289,8 +297,8 @@ package import Primitives
             }
             let sent = max(status, 0)
             guard sent < bytes.count else { return sent }
-            return unsafe sent
-                + hold(UnsafeBufferPointer(rebasing: bytes[sent...].prefix(heldByteCount)))
+            let limit = holdsAll ? .max : isClient ? Self.heldClientByteCount : Self.heldByteCount
+            return unsafe sent + hold(UnsafeBufferPointer(rebasing: bytes[sent...].prefix(limit)))
         }
     }
 

@@ -442,6 +442,11 @@ extension Subscribers {
             writer.bulk(records.extracting(record.text))
         }
         var version = RESPVersion.two
+        let isShared = SharedMessage.isWorthwhile(
+            byteCount: writer.buffer.count,
+            subscriberCount: topics[kind, valueAt: place].members.count)
+        // For this version of the protocol, and for the other.
+        var (shared, otherShared): (SharedMessage?, SharedMessage?) = (nil, nil)
         for index in topics[kind, valueAt: place].members {
             if let event {
                 // Clients of a cluster subscribe on each node.
@@ -452,15 +457,23 @@ extension Subscribers {
             }
             if services.connections[index].version != version {
                 version = services.connections[index].version
+                swap(&shared, &otherShared)
                 for start in starts {
                     writer.buffer[start] = UInt8(ascii: version == .two ? "*" : ">")
                 }
             }
-            if changes.isEmpty {
-                push(writer.buffer.span, to: index, using: &services)
-            } else {
+            if !changes.isEmpty, changes.count(of: index) > 0 {
                 pushOrHold(
                     writer.buffer.span, to: index, kind, at: place, of: group, using: &services)
+            } else if isShared {
+                if shared == nil { shared = SharedMessage(copying: writer.buffer.span) }
+                if let shared,
+                    !services.connections.push(shared, to: index, limit: limits.hardByteCount)
+                {
+                    dropSlowReader(index, over: limits.hardByteCount, using: &services)
+                }
+            } else {
+                push(writer.buffer.span, to: index, using: &services)
             }
         }
         writer.buffer.removeAll()
@@ -474,7 +487,6 @@ extension Subscribers {
         _ bytes: Span<UInt8>, to index: SessionIndex, _ kind: TopicKind, at place: Int,
         of group: GroupID, using services: inout LoopServices
     ) {
-        guard changes.count(of: index) > 0 else { return push(bytes, to: index, using: &services) }
         let position = feeds[group].position
         guard services.connections[index].takesRequests,
             changes.isSubscribed(index, kind, topics[kind].items[place].name, at: position)

@@ -83,8 +83,9 @@ extension Replicas {
     /// use memory that is in the processor's cache. The other shards drop some once all together hold too
     /// much, and only those that hold more than their share.
     mutating func trimCache(using services: inout LoopServices) {
-        guard !roster.due.isEmpty else { return }
-        let limit = services.settings.limits.entryCacheByteCount
+        let usualLimit = services.settings.limits.entryCacheByteCount
+        let limit = services.connections.budget.allowance(forCacheOf: usualLimit)
+        guard !roster.due.isEmpty || limit < usualLimit else { return }
         let total = shards.indices.reduce(0) { $0 + shards[$1].heldByteCount }
         let share = limit / max(1, shardIndexes.count)
         for index in roster.due(orAll: total > limit) where shards[index].heldByteCount > 0 {

@@ -85,6 +85,7 @@ extension LoopShell {
             connection.keepAlive(seconds: core.keepAliveSeconds)
         }
         needsEndOfTurn = true
+        connection.isClient = true
         let client = Client(connection: connection, id: id, place: place)
         while clients.count <= Int(id.index) { clients.append(nil) }
         clients[Int(id.index)] = client
@@ -135,10 +136,10 @@ extension LoopShell {
     private func received(_ bytes: Span<UInt8>, from id: ConnectionID) {
         needsEndOfTurn = true
         core.clientReceived(id, bytes, now: eventTime())
-        // The effect would come only after many more reads of this socket.
-        if bytes.count >= ClientBudget.smallByteCount, core.isPaused(id) {
-            client(id)?.connection.pause()
-        }
+        guard bytes.count >= ClientBudget.smallByteCount else { return }
+        // The end of the turn would come only after many more reads.
+        loop.isShortOfMemory = core.isClientBudgetExceeded
+        if core.isPaused(id) { client(id)?.connection.pause() }
     }
 
     /// Sends what the core has for the client, as far as the socket takes it.

@@ -385,6 +385,7 @@ final class LoopShell {
             var effects: [LoopEffect] = []
             swap(&effects, &spareEffects)
             core.takeEffects(into: &effects)
+            loop.isShortOfMemory = core.isClientBudgetExceeded
             let isQuiet = effects.isEmpty
             // Taken out one by one, they are not copied.
             effects.reverse()

@@ -29,8 +29,10 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         -> [Int]
     {
         var budget = budget
-        return budget.takeStalled(now: at(milliseconds)) { $0.rawValue == favoring }
-            .map(\.index.rawValue)
+        return budget.takeStalled(
+            now: at(milliseconds), mayHoldJob: { $0.rawValue == favoring }, release: { _ in 0 }
+        )
+        .map(\.index.rawValue)
     }
 
     @Test("holds only the direction that has more than half of it") func directions() {
@@ -62,6 +64,19 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(held(after: 25), equals: [2])
         // The admitted ones now have more than half of the budget.
         expect(held(after: 1000), equals: [2])
+    }
+
+    @Test("admits no more requests than half of it can hold as they grow") func promises() {
+        var budget = makeBudget([])
+        budget.setLimit(1_600_000, sparesLargest: false)
+        for index in 0..<100 {
+            budget.record(
+                Use(requestByteCount: 20_000, isHeld: true, awaitedByteCount: 9_000_000),
+                of: SessionIndex(index))
+        }
+        for step in 0..<30 { budget.review(now: at(25 * step)) }
+        // Each counts with its bytes and a sixteenth of the budget.
+        expect((0..<100).count { !budget.holdsInput(of: SessionIndex($0)) }, equals: 7)
     }
 
     @Test("admits the smallest held request too, once the line is long") func longLine() {
@@ -114,6 +129,44 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         budget.review(now: at(100))
         expect(closed(budget, after: 349), equals: [])
         expect(closed(budget, after: 350), equals: [0])
+    }
+
+    @Test("leaves messages only the room that other buffers don't take, but a quarter at least")
+    func roomForMessages() {
+        var subscriber = unread(50_000)
+        subscriber.pushByteCount = 50_000
+        let budget = makeBudget([subscriber, unread(900_000)])
+        expect(closed(budget, after: 249), equals: [])
+        expect(closed(budget, after: 250), equals: [0])
+        subscriber.pushByteCount = 25_000
+        expect(closed(makeBudget([subscriber, unread(900_000)]), after: 1999), equals: [])
+    }
+
+    @Test("counts a shared message once, until its last holder is gone") func sharedMessages() {
+        let bytes = [UInt8](repeating: 0, count: 60_000)
+        let messages = (0..<2).map { _ in SharedMessage(copying: bytes.span) }
+        var (budget, outputs) = (makeBudget([]), Array(repeating: OutputChunks(), count: 6))
+        for index in outputs.indices {
+            budget.addDuplicates(outputs[index].append(messages[index / 3]))
+            budget.addDuplicates(outputs[index].setCounted(true))
+            budget.record(unread(60_000), of: SessionIndex(index))
+            budget.review(now: at(index))
+            expect(budget.isExceeded, equals: index >= 3)
+        }
+        let closed = budget.takeStalled(
+            now: at(3000), mayHoldJob: { _ in false },
+            release: { outputs[$0.rawValue].setCounted(false) })
+        expect(closed.map(\.index.rawValue), equals: [0, 1, 2])
+        for index in outputs.indices { budget.addDuplicates(outputs[index].removeFirst()) }
+        expect(budget.duplicateByteCount, equals: 0)
+    }
+
+    @Test("takes up to seven eighths of a cache, and no more than the clients use") func caches() {
+        let allowances = [0, 50_000, 100_000, 900_000].map {
+            makeBudget([unread($0)]).allowance(forCacheOf: 8000)
+        }
+        expect(allowances, equals: [8000, 4500, 1000, 1000])
+        expect(makeBudget([unread(200_000)]).allowance(forCacheOf: 800_000), equals: 600_000)
     }
 
     @Test("has its usual patience with readers, and closes no writer that it holds")

@@ -194,6 +194,40 @@ def test_stalled_subscribers(server):
     watch.wait_for_evictions(crowd, len(crowd) // 2)
 
 
+@pytest.mark.parametrize("entry", ["leader", "proxy"])
+def test_subscribers_share_a_large_message(server):
+    publisher = server.connect()
+    set_budget(publisher, SMALL_BUDGET)
+    crowd = [server.connect_slowly() for _ in range(CROWD)]
+    for subscriber in crowd[::2]:
+        subscriber.run("HELLO", 3)
+    for subscriber in crowd:
+        subscriber.run("SUBSCRIBE", "news")
+    watch = Watch(server, 0)
+    texts = [b"first", b"m" * MIB, b"between", b"n" * MIB, b"last"]
+    for text in texts:
+        publisher.run("PUBLISH", "news", text)
+    wait_until(lambda: publisher.info("mem_clients_normal") > MIB, 10, "the messages wait")
+    time.sleep(STALL_SECONDS)
+    watch.step()
+    assert watch.evicted() == 0 and publisher.info("mem_clients_normal") < SMALL_BUDGET
+    for subscriber, kind in zip(crowd[:4], b">*>*", strict=True):
+        is_complete = [subscriber.reply() == bytes([kind]) + request(["message", "news", text])[1:] for text in texts]
+        assert all(is_complete)
+    for subscriber in crowd:
+        subscriber.socket.close()
+    wait_until(lambda: 0 <= publisher.info("mem_clients_normal") < 1000, 10, "nothing is counted any more")
+
+
+def test_idle_clients_keep_no_large_buffers(server):
+    crowd = [server.connect() for _ in range(2 * CROWD)]
+    before = server.reset_peak()
+    for client in crowd:
+        # The request ends in a second read, so it passes through the input buffer.
+        assert len(client.run("ECHO", bytes(65_520))) > 65_520
+    assert server.memory("VmHWM") - before < 12 * MIB
+
+
 @pytest.mark.parametrize("entry", ENTRIES)
 def test_half_sent_requests(server):
     set_budget(server.connect(), SMALL_BUDGET)

@@ -46,8 +46,8 @@ def test_a_full_queue_drains(library: str, options: str) -> None:
 # Without a budget, 200 readers exceed the limit. 40 clients of each kind fit however fast their bytes arrive.
 @pytest.mark.parametrize("entry, options", [("leader", "--slow-clients 200 --kinds readers"), ("proxy", "--slow-clients 40")])
 def test_slow_clients_stay_within_the_recommended_memory(entry: str, options: str) -> None:
-    table = run("clients", "--entry", entry, "--stall", "1", *options.split(), *CALM)
-    assert re.search(rf"^\| \d+ slow .* 512 MiB \| {entry} \| \d+ MiB, .* \| ok \|$", table, re.MULTILINE), table
+    table = run("clients", "--entry", entry, "--stall", "1", "--maxmemory", "64", *options.split(), *CALM)
+    assert re.search(rf"^\| \d+ slow .* 320 MiB \| {entry} \| \d+ MiB, .* \| ok \|$", table, re.MULTILINE), table
 
 
 @pytest.mark.parametrize("entry", ["leader", "proxy"])

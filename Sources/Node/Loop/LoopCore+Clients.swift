@@ -419,6 +419,8 @@ extension LoopCore {
         services.connections.session(id).map { services.connections[$0].isPaused } ?? false
     }
 
+    package var isClientBudgetExceeded: Bool { services.connections.budget.isExceeded }
+
     /// Whether all that the connection has asked for is answered, and the answers have left.
     package func owesNothing(_ id: ConnectionID) -> Bool {
         guard let index = services.connections.session(id) else { return true }

@@ -70,8 +70,8 @@ extension LoopCore {
         services.longInput = []
         guard services.connections[index].takesRequests else { return }
         if used == input.count {
-            input.removeAll(keepingCapacity: input.count <= 1 << 16)
-        } else if used > 1 << 17, used > input.count / 2 {
+            input.removeAll(keepingCapacity: input.capacity <= ClientBudget.keptByteCount)
+        } else if used > ClientBudget.smallByteCount, used > input.count / 2 {
             // The client budget counts bytes, so a short rest must not keep a large block.
             input = Array(input[used...])
         } else if used > 0 {

@@ -104,9 +104,12 @@ struct Settler {
         _ replicas: borrowing Replicas, _ incoming: borrowing IncomingFlows, now: Instant,
         using services: inout LoopServices
     ) {
-        guard now.milliseconds(since: lastTickAt) >= 100 || replicas.roster.isSweep else { return }
+        let isDue = now.milliseconds(since: lastTickAt) >= 100 || replicas.roster.isSweep
+        if isDue || services.connections.budget.isExceeded {
+            trimReceipts(of: replicas, services, now: now)
+        }
+        guard isDue else { return }
         lastTickAt = now
-        trimReceipts(of: replicas, loopCount: services.settings.loopCount, now: now)
         guard services.cluster.metadata.featureVersion >= FeatureVersion.failover else { return }
         for shard in replicas.roster.due(orAll: exchange(&isRepublishing, with: false))
         where replicas.shards[shard].isLeader && replicas.shards[shard].isOfShard {
@@ -121,7 +124,10 @@ struct Settler {
         }
     }
 
-    private func trimReceipts(of replicas: borrowing Replicas, loopCount: Int, now: Instant) {
+    private func trimReceipts(
+        of replicas: borrowing Replicas, _ services: borrowing LoopServices, now: Instant
+    ) {
+        let loopCount = services.settings.loopCount
         let locals = replicas.roster.due.map { replicas.shards[$0].local }
         let largeLimit = max(
             LargeReplies.baseByteLimit,
@@ -139,8 +145,11 @@ struct Settler {
         trim(
             locals, to: largeLimit, size: { $0.receipts.large.byteCount },
             drop: { $0.receipts.large.dropOldest() })
+        let backlogLimit = max(
+            MessageBacklog.byteLimit / 4,
+            services.connections.budget.allowance(forCacheOf: MessageBacklog.byteLimit))
         trim(
-            locals, to: MessageBacklog.byteLimit, size: \.backlogByteCount,
+            locals, to: backlogLimit, size: \.backlogByteCount,
             drop: { $0.trimBacklog() })
     }
 

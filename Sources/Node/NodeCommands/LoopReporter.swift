@@ -95,6 +95,7 @@ struct LoopReporter {
             }
             if services.connections[index].hasSocket { addClient(index, to: &report, services) }
         }
+        report.clientByteCount -= services.connections.budget.duplicateByteCount
         replicas.add(to: &report)
         report.listeners = ListenerCounts(subscribers)
         if !services.cluster.metadata.isFormed { report.isLoading = true }

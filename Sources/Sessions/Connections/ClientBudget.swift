@@ -6,10 +6,12 @@ import ShardState
 /// Requests and replies are counted apart, so that stalled writers can't starve readers, nor the reverse. When the budget is exceeded,
 /// the kind that has more than half of it waits, and its stalled holders are closed.
 ///
-/// Invariants: the pools are the sums of the accounts. While requests are held, ``review(now:)`` keeps admitting them in turn.
+/// Invariants: the pools are the sums of the accounts, in which a ``SharedMessage`` appears once for each holder. While requests are held, ``review(now:)`` keeps admitting them in turn.
 package struct ClientBudget: Sendable {
     /// A client with less than this in each direction is not counted, and never waits or is closed.
     package static var smallByteCount: Int { 16 << 10 }
+    /// The largest buffer that a client keeps for its next request or reply.
+    package static var keptByteCount: Int { 32 << 10 }
     private static var patienceMilliseconds: Int { 2000 }
     /// Once the oldest held client has waited this long, those in line are likely to stall too, and smaller requests no longer wait for all of them.
     static var longWaitMilliseconds: Int { 1000 }
@@ -45,17 +47,19 @@ package struct ClientBudget: Sendable {
         var isListed = false
         /// Whether its present request may be read although the budget is exceeded.
         var isAdmitted = false
+        /// The size that its request was expected to reach when it was last admitted.
+        var expectedByteCount = 0
         /// The first review after it last made progress, or had none to make; `nil` until that review.
         var receivedAt: Instant?
         var deliveredAt: Instant?
-        /// Whether messages have piled up since it last had nothing to read.
-        var isFallingBehind = false
     }
 
     private struct Pool: Sendable {
         var byteCount = 0
         /// Too high between a client's release and the next review.
         var largestByteCount = 0
+        /// What the accounts include more than once.
+        var duplicateByteCount = 0
 
         mutating func replace(_ former: Int, by present: Int) {
             byteCount += present - former
@@ -78,10 +82,27 @@ package struct ClientBudget: Sendable {
 
     package var isExceeded: Bool { holdsRequests || holdsReplies }
 
+    /// By how much the sum of all clients' output exceeds its memory.
+    package var duplicateByteCount: Int { replies.duplicateByteCount }
+
     /// With `sparesLargest`, one request and one reply of any size lie outside the budget.
     package mutating func setLimit(_ byteCount: Int, sparesLargest: Bool) {
         (limit, self.sparesLargest) = (byteCount, sparesLargest)
         compareWithLimit()
+    }
+
+    /// How much of its usual size a cache may keep. It makes room as the clients use up their budget.
+    package func allowance(forCacheOf byteCount: Int) -> Int {
+        let used = counted(requests) + counted(replies)
+        guard used > 0 else { return byteCount }
+        let fraction = min(1, Double(used) / Double(max(1, limit)))
+        return byteCount - min(used, Int(Double(byteCount / 8 * 7) * fraction))
+    }
+
+    /// Takes a change that ``OutputChunks`` has reported. The client must be recorded afterwards.
+    mutating func addDuplicates(_ byteCount: Int) {
+        replies.duplicateByteCount += byteCount
+        assert(replies.duplicateByteCount >= 0, "more duplicates have left than were added")
     }
 
     func holdsInput(of index: SessionIndex) -> Bool {
@@ -107,10 +128,6 @@ package struct ClientBudget: Sendable {
             || isSendingPipeline
         {
             account.deliveredAt = nil
-            // The kernel takes a little more even from a client that reads nothing.
-            if !former.isOutputUnread || use.pushByteCount == 0 { account.isFallingBehind = false }
-        } else if use.pushByteCount > former.pushByteCount {
-            account.isFallingBehind = true
         }
         if !account.isListed, !use.isSmall {
             account.isListed = true
@@ -124,7 +141,7 @@ package struct ClientBudget: Sendable {
     /// smallest, and among equals the newest. All holders must be recorded first.
     mutating func review(now: Instant) {
         (requests.largestByteCount, replies.largestByteCount) = (0, 0)
-        var (keptCount, admittedByteCount, isArriving) = (0, 0, false)
+        var (keptCount, admittedByteCount, promisedByteCount, isArriving) = (0, 0, 0, false)
         var held: (oldest: SessionIndex, smallest: SessionIndex)?
         var largestAdmitted: (index: SessionIndex, byteCount: Int)?
         for position in holders.indices {
@@ -143,6 +160,7 @@ package struct ClientBudget: Sendable {
             replies.largestByteCount = max(replies.largestByteCount, account.use.replyByteCount)
             if account.isAdmitted, account.use.maySend {
                 admittedByteCount += account.use.requestByteCount
+                promisedByteCount += max(account.use.requestByteCount, account.expectedByteCount)
                 if account.use.requestByteCount > largestAdmitted?.byteCount ?? 0 {
                     largestAdmitted = (index, account.use.requestByteCount)
                 }
@@ -169,28 +187,31 @@ package struct ClientBudget: Sendable {
             }
         }
         // Whole requests that wait for their shard will make room, and admitting more would only lengthen that line.
-        guard let held, !isArriving, admittedByteCount <= limit / 2, waitingByteCount <= limit / 2
+        guard let held, !isArriving, promisedByteCount <= limit / 2, waitingByteCount <= limit / 2
         else { return }
         let wait = now.milliseconds(since: accounts[held.oldest.rawValue].receivedAt ?? now)
         wasSmallestAdmitted = !wasSmallestAdmitted && wait >= Self.longWaitMilliseconds
         let next = wasSmallestAdmitted ? held.smallest : held.oldest
         (accounts[next.rawValue].isAdmitted, accounts[next.rawValue].receivedAt) = (true, now)
+        // Capped, so that one slow sender of a huge request doesn't keep all others out.
+        let use = accounts[next.rawValue].use
+        accounts[next.rawValue].expectedByteCount = min(
+            use.awaitedByteCount, use.requestByteCount + limit / 16)
     }
 
-    /// Closes the accounts of stalled clients, the longest stalled first, until the budget is met.
-    mutating func takeStalled(now: Instant, mayHoldJob: (SessionIndex) -> Bool) -> [(
-        index: SessionIndex, byteCount: Int
-    )] {
-        // Messages can't wait, so the patience with a client that falls behind them shrinks with the cube of the excess.
-        let excess = max(1, Double(counted(replies)) / Double(max(1, limit)))
-        let messagePatience = max(
-            Self.leastPatienceMilliseconds,
-            Int(Double(Self.patienceMilliseconds) / (excess * excess * excess)))
+    /// Closes the accounts of stalled clients, the longest stalled first, until the budget is met. `release` gives up a client's shared
+    /// messages, and returns the change in duplicates.
+    mutating func takeStalled(
+        now: Instant, mayHoldJob: (SessionIndex) -> Bool, release: (SessionIndex) -> Int
+    ) -> [(index: SessionIndex, byteCount: Int)] {
+        let messagePatience = messagePatienceMilliseconds
         var stalled: [(index: SessionIndex, since: Instant)] = []
         for index in holders {
             let account = accounts[index.rawValue]
             let (receivedAt, deliveredAt) = (account.receivedAt ?? now, account.deliveredAt ?? now)
-            var patience = account.isFallingBehind ? messagePatience : Self.patienceMilliseconds
+            var patience =
+                account.use.pushByteCount > Self.smallByteCount
+                ? messagePatience : Self.patienceMilliseconds
             if account.use.isHeld || mayHoldJob(index) { patience *= Self.leniency }
             if account.use.isOutputUnread, now.milliseconds(since: deliveredAt) >= patience {
                 stalled.append((index, deliveredAt))
@@ -208,9 +229,23 @@ package struct ClientBudget: Sendable {
                     || holdsRequests && use.requestByteCount > Self.smallByteCount
             else { continue }
             closed.append((index, use.requestByteCount + use.replyByteCount))
+            addDuplicates(release(index))
             record(Use(), of: index)
         }
         return closed
+    }
+
+    /// Messages can't wait, so the patience with their readers shrinks with the cube of the ratio of unread messages to their room:
+    /// what the other buffers leave of the budget, and at least a quarter.
+    private var messagePatienceMilliseconds: Int {
+        var messages = Pool(duplicateByteCount: replies.duplicateByteCount)
+        for index in holders { messages.replace(0, by: accounts[index.rawValue].use.pushByteCount) }
+        let others = max(0, counted(requests) + counted(replies) - counted(messages))
+        let room = max(1, limit / 4, limit - others)
+        let excess = max(1, Double(counted(messages)) / Double(room))
+        return max(
+            Self.leastPatienceMilliseconds,
+            Int(Double(Self.patienceMilliseconds) / (excess * excess * excess)))
     }
 
     /// Of admitted requests that have arrived completely.
@@ -223,7 +258,9 @@ package struct ClientBudget: Sendable {
     }
 
     private func counted(_ pool: Pool) -> Int {
-        sparesLargest ? max(0, pool.byteCount - pool.largestByteCount) : pool.byteCount
+        max(
+            0,
+            pool.byteCount - pool.duplicateByteCount - (sparesLargest ? pool.largestByteCount : 0))
     }
 
     private mutating func compareWithLimit() {

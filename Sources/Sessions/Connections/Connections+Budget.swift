@@ -16,6 +16,7 @@ extension Connections {
         if use.isHeld { use.awaitedByteCount = awaitedByteCount(of: index) }
         guard sessions[index].isBudgeted || !use.isSmall else { return }
         sessions[index].isBudgeted = !use.isSmall
+        budget.addDuplicates(sessions[index].replies.chunks.setCounted(!use.isSmall))
         budget.record(use, of: index)
         if budget.holdsReplies { probesReplies = true }
     }
@@ -42,9 +43,9 @@ extension Connections {
         index: SessionIndex, byteCount: Int
     )] {
         var budget = exchange(&self.budget, with: ClientBudget())
-        let stalled = budget.takeStalled(now: budgetTime) {
-            mayHoldJob(sessions[$0].client?.lastCommand ?? -1)
-        }
+        let stalled = budget.takeStalled(
+            now: budgetTime, mayHoldJob: { mayHoldJob(sessions[$0].client?.lastCommand ?? -1) },
+            release: { sessions[$0].replies.chunks.setCounted(false) })
         self.budget = budget
         return stalled
     }
@@ -67,6 +68,15 @@ extension Connections {
         writer.buffer.removeAll()
         let output = exchange(&sessions[index].output, with: ByteBuffer())
         sessions[index].output.append(contentsOf: output)
+    }
+}
+
+extension ByteBuffer {
+    /// Empties a client's buffer. The budget doesn't see empty buffers, so only a small one keeps its memory.
+    @inline(__always)
+    mutating func releaseContents() {
+        removeAll()
+        if capacity > ClientBudget.keptByteCount { self = ByteBuffer() }
     }
 }
 

@@ -122,6 +122,7 @@ package struct Connections: ~Copyable {
     package mutating func remove(_ index: SessionIndex) {
         if sessions[index].isOpen, sessions[index].isOnReplicaPort { replicaPortClientCount -= 1 }
         sessions[index].isOpen = false
+        if sessions[index].isBudgeted { recount(index) }
         sessions[index].input = []
         sessions[index].output = ByteBuffer()
         sessions[index].sentByteCount = 0
@@ -131,7 +132,6 @@ package struct Connections: ~Copyable {
         cancelWait(of: index, before: .max)
         sessions[index].blocking.end()
         sessions[index].transaction = Transaction()
-        if sessions[index].isBudgeted { recount(index) }
         freeSessions.append(index)
     }
 
@@ -203,6 +203,10 @@ package struct Connections: ~Copyable {
             if awaited > sessions[index].input.capacity, awaited <= 16 * count {
                 sessions[index].input.reserveCapacity(awaited)
             }
+        }
+        if budget.isExceeded, count + bytes.count > sessions[index].input.capacity {
+            // Doubling would take up to twice what the budget counts.
+            sessions[index].input.reserveCapacity(count + max(bytes.count, count / 4))
         }
         sessions[index].input.append(copying: bytes)
     }
@@ -539,6 +543,20 @@ package struct Connections: ~Copyable {
         return true
     }
 
+    /// The same without a copy.
+    package mutating func push(_ message: SharedMessage, to index: SessionIndex, limit: Int) -> Bool
+    {
+        guard sessions[index].takesRequests else { return true }
+        let byteCount = sessions[index].unreadPushByteCount + message.bytes.count
+        guard byteCount <= limit else { return false }
+        sessions[index].pushedByteCount = byteCount
+        let earlier = sessions[index].output.take()
+        sessions[index].replies.chunks.append(earlier)
+        budget.addDuplicates(sessions[index].replies.chunks.append(message))
+        listForOutput(index)
+        return true
+    }
+
     /// Hands out the sessions with subrequests of which one was answered.
     package mutating func takeAnswered() -> [SessionIndex] {
         var taken: [SessionIndex] = []
@@ -572,7 +590,7 @@ package struct Connections: ~Copyable {
         let sent = send(output.span.extracting(first..<output.count))
         first += sent
         if first == output.count {
-            output.removeAll()
+            output.releaseContents()
             first = 0
         } else if first >= output.count / 2 {
             // Moving the rest only when half is sent keeps the cost of a long reply linear.
@@ -603,7 +621,7 @@ package struct Connections: ~Copyable {
             total += sent
             sessions[index].sentByteCount += sent
             guard sessions[index].sentByteCount == chunk.count else { break }
-            sessions[index].replies.chunks.removeFirst()
+            budget.addDuplicates(sessions[index].replies.chunks.removeFirst())
             sessions[index].sentByteCount = 0
         }
         if total > 0 { noteOutput(of: index, taken: total) }

@@ -125,7 +125,7 @@ package struct ReplyQueue: ~Copyable, Sendable {
         }
         if firstReply == replies.count {
             replies.removeAll(keepingCapacity: replies.count <= 4096)
-            side.removeAll()
+            side.releaseContents()
             spentByteCount = 0
             firstReply = 0
         } else if firstReply > 4096 || spentByteCount > 1 << 16 {

@@ -1,4 +1,4 @@
-"""Slow readers, stalled subscribers and half-sent requests together, against the RAM that docs/capacity.md recommends."""
+"""Slow readers, stalled subscribers and half-sent requests together, with full memory, against the RAM that docs/capacity.md recommends."""
 import argparse
 import concurrent.futures
 import contextlib
@@ -24,11 +24,11 @@ CUTOFF = 2
 SPREAD_PREFIXES = (*bystander.KEY_PREFIXES, "page:", "data:", "upload:")
 KINDS = ("readers", "subscribers", "uploads")
 PAGE_COUNT, PAGE_BYTES, READS = 4, 2 * MIB, 4
-SUBSCRIBERS_PER_CHANNEL, MESSAGE_COUNT, MESSAGE_BYTES = 10, 8, 128 << 10
+MESSAGE_COUNT, MESSAGE_BYTES = 4, 256 << 10
 HALF_REQUEST = memoryview(request(["SET", "upload:1", bytes(2 * MIB)]))[:MIB]
 # Above the size up to which the budget ignores a client.
 DOCUMENT = b"d" * 100_000
-# What --full leaves for the bystander's writes.
+# What the data leaves for the bystander's writes.
 FREE_BYTES = 4 * MIB
 
 
@@ -93,7 +93,8 @@ class Trial:
 
     def load(self, kinds: Sequence[str], count: int, seconds: float) -> Iterator[None]:
         """Starts `count` clients of each kind, and keeps them stalled. Yields after each small step."""
-        channels = [f"news:{number // SUBSCRIBERS_PER_CHANNEL}" for number in range(count) if "subscribers" in kinds]
+        # Half of them share one channel's messages, and the others have a channel each.
+        channels = [f"news:{number * (number % 2)}" for number in range(count) if "subscribers" in kinds]
         for channel in channels:
             subscriber = self.connect()
             subscriber.sendall(request(["SUBSCRIBE", channel]))
@@ -162,8 +163,7 @@ class Trial:
 def run(server: Server, maxmemory: int, options: argparse.Namespace) -> Outcome:
     with contextlib.ExitStack() as stack:
         trial = Trial(server, maxmemory, stack)
-        if options.full:
-            trial.fill()
+        trial.fill()
         return trial.run(options.kinds, options.slow_clients, options.stall)
 
 
@@ -171,7 +171,7 @@ def rows(options: argparse.Namespace, path: pathlib.Path) -> Iterator[Row]:
     maxmemory = (options.maxmemory or 256) * MIB
     prefixes = () if options.spread is None else tuple(options.spread or SPREAD_PREFIXES)
     name = ", ".join([f"{options.slow_clients:,} slow {', '.join(options.kinds)}; limit {recommended_ram(maxmemory) // MIB} MiB",
-                      *["full memory"] * options.full, *["spread keys"] * bool(prefixes)])
+                      *["spread keys"] * bool(prefixes)])
     on_redis = "n/a"
     if options.redis:
         with servers.redis(options.redis, limit=maxmemory) as server:
@@ -188,7 +188,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
                        help="how many of each kind (default: 1000)")
     group.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS, help="the kinds that stall together (default: all)")
     group.add_argument("--stall", type=positive, default=30, metavar="SECONDS", help="how long they stay after the last message (default: 30)")
-    group.add_argument("--full", action="store_true", help="first fill maxmemory with data")
 
 
 TRIALS = {"clients": rows}
