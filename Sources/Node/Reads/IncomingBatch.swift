@@ -67,6 +67,7 @@ struct IncomingBatch {
         let client = session.flatMap { services.connections.session($0) }
         var ends: [UInt32] = []
         ends.reserveCapacity(ReadBatch.countLimit)
+        let parser = RequestParser(limits: .unlimited)
         var ahead = RequestsAhead(blank: RequestHints())
         var reader = PlainReader(for: client, touchesKeys: batch.options.touchesKeys, services)
         var (used, selectedSlot, machine) = (0, SlotID?.none, StateMachine?.none)
@@ -75,13 +76,9 @@ struct IncomingBatch {
         defer { services.executor.calls.pause() }
         while used < bytes.count, ends.count < ReadBatch.countLimit, !services.isTurnSpent {
             let rest = bytes.extracting(droppingFirst: used)
-            if ahead.isUsedUp {
-                ahead.removeAll()
-                _ = replicas.prefetchKeys(
-                    of: rest, by: RequestParser(limits: .unlimited), database: database,
-                    into: &ahead, using: services)
-            }
-            guard let (parsed, hints) = ahead.next(), parsed.isKept,
+            guard
+                let (parsed, hints) = ahead.next(
+                    in: rest, by: parser, database, replicas, services), parsed.isKept,
                 let slot = fixedSlot ?? hints.slot
             else { break }
             let request = ahead.request(parsed, in: rest)
@@ -134,5 +131,21 @@ struct IncomingBatch {
             machine.checksOwnership
         else { return nil }
         return machine
+    }
+}
+
+extension RequestsAhead<RequestHints> {
+    /// The request at the start of `bytes`. Once all parsed requests are used, it parses more and prefetches their keys.
+    @inline(always)
+    mutating func next(
+        in bytes: Span<UInt8>, by parser: RequestParser, _ database: DatabaseID,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> (parsed: ParsedRequest, note: RequestHints)? {
+        if isUsedUp {
+            removeAll()
+            _ = replicas.prefetchKeys(
+                of: bytes, by: parser, database: database, into: &self, using: services)
+        }
+        return next()
     }
 }

@@ -48,7 +48,9 @@ struct ReadBatcher: ~Copyable {
         var batches: [Batch] = []
         var pipelines: [Pipeline] = []
         var reads: [(batch: Int, position: Int, byteCount: Int)] = []
-        var pendingBatchCount = 0
+
+        /// Replies mostly come in order, so the search starts at the end.
+        var hasEnded: Bool { batches.indices.reversed().allSatisfy { batches[$0].hasEnded } }
     }
 
     private static var inputByteLimit: Int { 32 << 10 }
@@ -71,7 +73,7 @@ struct ReadBatcher: ~Copyable {
     private var reads: [(node: NodeID, group: GroupID, byteCount: Int)] = []
     private var replies: [UInt8] = []
 
-    var hasUnsent: Bool { open.pendingBatchCount > 0 }
+    var hasUnsent: Bool { !open.batches.isEmpty }
     /// Below this count of forwarded requests, only stale reads are batched.
     var leastForwardCount: Int { load.leastForwardCount }
 
@@ -191,6 +193,7 @@ struct ReadBatcher: ~Copyable {
             services.connections[index].database, services.connections[index].permissions
         )
         let hasRules = services.cluster.routesByRules(database)
+        let parser = services.connections.parser(for: index)
         var ahead = RequestsAhead(blank: RequestHints())
         if services.connections[index].firstRequest.isKept,
             services.connections[index].firstRequest.byteCount <= bytes.count
@@ -201,13 +204,9 @@ struct ReadBatcher: ~Copyable {
         reads.removeAll(keepingCapacity: true)
         while used < bytes.count, follower == nil || reads.count < Self.followerReadLimit {
             let rest = bytes.extracting(droppingFirst: used)
-            if ahead.isUsedUp {
-                ahead.removeAll()
-                _ = replicas.prefetchKeys(
-                    of: rest, by: services.connections.parser(for: index), database: database,
-                    into: &ahead, using: services)
-            }
-            guard let (parsed, hints) = ahead.next() else { break }
+            guard
+                let (parsed, hints) = ahead.next(in: rest, by: parser, database, replicas, services)
+            else { break }
             guard parsed.isKept else { return nil }
             let request = ahead.request(parsed, in: rest)
             (used, row) = (used + request.bytes.count, Int(hints.row))
@@ -265,7 +264,6 @@ struct ReadBatcher: ~Copyable {
             number: round << Self.positionBitCount | UInt64(open.batches.count))
         open.batches.append(
             Batch(destination: destination, key: key, follower: follower, bytes: header))
-        open.pendingBatchCount += 1
     }
 
     /// Called at the end of the turn.
@@ -315,7 +313,7 @@ struct ReadBatcher: ~Copyable {
         sent[round].batches[position].reply = reply
         Self.end(position, of: &sent[round], &replies, now: now, &services)
         // An earlier round with a slow leader must not keep these replies in memory.
-        if sent[round].pendingBatchCount == 0 { sent[round].batches = [] }
+        if sent[round].hasEnded { sent[round].batches = [] }
         removeEnded()
     }
 
@@ -345,7 +343,6 @@ struct ReadBatcher: ~Copyable {
     ) {
         assert(!round.batches[batch].hasEnded, "a batch ends twice")
         round.batches[batch].hasEnded = true
-        round.pendingBatchCount -= 1
         let options = round.batches[batch].destination.options
         for number in exchange(&round.batches[batch].pipelines, with: []) {
             round.pipelines[number].batchCount -= 1
@@ -391,7 +388,7 @@ struct ReadBatcher: ~Copyable {
     }
 
     private mutating func removeEnded() {
-        while !sent.isEmpty, sent[0].pendingBatchCount == 0 {
+        while !sent.isEmpty, sent[0].hasEnded {
             sent.removeFirst()
             firstRound += 1
         }
