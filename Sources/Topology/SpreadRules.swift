@@ -92,6 +92,13 @@ package struct SpreadRules: Equatable, Sendable {
         return prefix(overlapping: start) == nil ? .home : nil
     }
 
+    /// A rule that matches `key`. A current rule precedes one that is being added.
+    package func prefix(matching key: Span<UInt8>) -> String? {
+        guard Self.matches(key, current) || Self.matches(key, next) else { return nil }
+        let found = (current + next).first { Self.matches(key, [$0]) }
+        return found.map { String(decoding: $0, as: UTF8.self) }
+    }
+
     /// A rule that matches some key that begins with `start`.
     package func prefix(overlapping start: Span<UInt8>) -> String? {
         let name = [UInt8](copying: start).drop { $0 == UInt8(ascii: "{") }

@@ -10,9 +10,8 @@ struct SortOptions {
         case element
         /// A pattern without a star gives no value.
         case nothing
-        /// A string, or a field of a hash. The pattern is the argument at `index`; the element replaces the byte at `star`.
-        /// The key ends at `keyEnd`, where `->field` may follow.
-        case lookup(index: Int, star: Int, keyEnd: Int)
+        /// A string, or a field of a hash. The pattern is the argument at `index`.
+        case lookup(index: Int, SortPattern)
     }
 
     var sorts = true
@@ -71,18 +70,16 @@ struct SortOptions {
         _ request: borrowing Request, at index: Int, of option: String, within slot: SlotID?
     ) throws(CommandError) -> Pattern {
         let text = request[index]
-        guard let star = text.indices.first(where: { text[$0] == UInt8(ascii: "*") }) else {
+        guard let pattern = SortPattern(text) else {
             return text.equalsIgnoringCase("#") ? .element : .nothing
         }
         if let slot {
-            let prefix = text.extracting(first: star)
-            guard SlotID.hashTag(of: prefix).count < star, SlotID(key: prefix) == slot else {
+            let prefix = text.extracting(first: pattern.star)
+            guard SlotID.hashTag(of: prefix).count < pattern.star, SlotID(key: prefix) == slot
+            else {
                 throw CommandError("ERR \(option) option of SORT denied in Cluster mode.")
             }
         }
-        let arrow = (star..<text.count).dropLast(2).first {
-            text[$0] == UInt8(ascii: "-") && text[$0 + 1] == UInt8(ascii: ">")
-        }
-        return .lookup(index: index, star: star, keyEnd: arrow ?? text.count)
+        return .lookup(index: index, pattern)
     }
 }

@@ -177,7 +177,8 @@ struct Sorter {
         of pattern: SortOptions.Pattern, for element: Range<Int>, _ request: borrowing Request,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) -> Span<UInt8>? {
-        guard case .lookup(let index, let star, let keyEnd) = pattern else { return nil }
+        guard case .lookup(let index, let parts) = pattern else { return nil }
+        let (star, keyEnd) = (parts.star, parts.keyEnd)
         let text = request[index]
         key.removeAll(keepingCapacity: true)
         key.append(copying: text.extracting(first: star))
@@ -198,7 +199,7 @@ struct Sorter {
         of pattern: SortOptions.Pattern, for element: Range<Int>, _ request: borrowing Request,
         _ keyspace: borrowing Keyspace, _ context: inout ExecutionContext
     ) throws(CommandError) -> Span<UInt8>? {
-        guard case .lookup(let index, _, _) = pattern else { return nil }
+        guard case .lookup(let index, _) = pattern else { return nil }
         try willWork(on: request[index].count + element.count, &context)
         guard let value = value(of: pattern, for: element, request, keyspace, &context) else {
             return nil

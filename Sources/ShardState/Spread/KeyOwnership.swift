@@ -181,10 +181,10 @@ package struct KeyOwnership {
             || request[index - 1].equalsIgnoringCase(text: "get")
         {
             let pattern = request[index]
-            guard let star = pattern.indices.first(where: { pattern[$0] == UInt8(ascii: "*") })
-            else { continue }
+            guard let parts = SortPattern(pattern) else { continue }
+            let star = parts.star
             if needsLoans(pattern.extracting(first: star), beside: request[1]) {
-                add(elementsOf: request[1], in: pattern, star: star)
+                add(elementsOf: request[1], in: pattern, parts)
                 continue
             }
             let objection = "a pattern of SORT can't name spread keys of other shards"
@@ -211,19 +211,18 @@ package struct KeyOwnership {
     }
 
     /// Adds the keys that a pattern of `SORT` names. They are complete once the shard has custody of `key`.
-    private mutating func add(elementsOf key: Span<UInt8>, in pattern: Span<UInt8>, star: Int) {
+    private mutating func add(
+        elementsOf key: Span<UInt8>, in pattern: Span<UInt8>, _ parts: SortPattern
+    ) {
         let name = [UInt8](copying: key)
         // The transaction's earlier commands could add elements whose keys are not borrowed.
         let mayBeWritten =
             machine.custody(of: key) == .own || otherKeys.count(where: { $0 == name }) > 1
         if hasScript || hasWrite && mayBeWritten { return refusal = .outOfCustody }
-        let arrow = (star..<pattern.count).dropLast(2).first {
-            pattern[$0] == UInt8(ascii: "-") && pattern[$0 + 1] == UInt8(ascii: ">")
-        }
         var keys: [[UInt8]] = []
         ElementKeys.forEach(
-            of: key, prefix: [UInt8](copying: pattern.extracting(first: star)),
-            suffix: pattern.extracting(star + 1..<(arrow ?? pattern.count)),
+            of: key, prefix: [UInt8](copying: pattern.extracting(first: parts.star)),
+            suffix: pattern.extracting(parts.star + 1..<parts.keyEnd),
             in: machine.numberedDatabases[0].keyspace
         ) {
             keys.append($0)
@@ -236,15 +235,12 @@ package struct KeyOwnership {
 
     /// A rule that matches one of a collection's ``ElementKeys``.
     private func rule(ofElementsOf key: Span<UInt8>, suffix: Span<UInt8>) -> String? {
-        let rules = machine.spreadRules.prefixes + machine.spreadRules.nextPrefixes
-        let prefixes = rules.map { $0 == "*" ? [] : Array($0.utf8) }
-        var found: Int?
+        var found: String?
         ElementKeys.forEach(of: key, suffix: suffix, in: machine.numberedDatabases[0].keyspace) {
-            let start = $0.drop { $0 == UInt8(ascii: "{") }
-            found = prefixes.firstIndex { start.starts(with: $0) }
+            found = machine.spreadRules.prefix(matching: $0.span)
             return found == nil
         }
-        return found.map { rules[$0] }
+        return found
     }
 
     private mutating func add(keysBeginning start: Span<UInt8>, _ objection: String) {
