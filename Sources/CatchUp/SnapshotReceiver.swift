@@ -74,29 +74,28 @@ package struct SnapshotReceiver {
             lastProgress: now)
     }
 
-    /// - Returns: `false` if the chunk is invalid, which ends the transfer.
+    /// An invalid chunk ends the transfer.
     package mutating func take(
         _ bytes: [UInt8], at offset: Int, of snapshot: StoredSnapshot, _ group: GroupID,
         from node: NodeID, now: Instant, into effects: inout [SnapshotEffect]
-    ) -> Bool {
+    ) {
         let index = snapshot.metadata.index
         guard isReceiving(snapshot, of: group), let position = transfers.index(of: group) else {
             // The chunks before this one were lost in a restart.
             effects.append(
                 .send(.acknowledgement(group: group, index: index, nextOffset: 0), to: node))
-            return true
+            return
         }
         transfers[valueAt: position].node = node
         guard transfers[valueAt: position].receivedByteCount == offset else {
             effects.append(acknowledgement(of: transfers[valueAt: position], group))
-            return true
+            return
         }
         transfers[valueAt: position].lastProgress = now
         do throws(DecodingFailure) {
             try transfers[valueAt: position].take(bytes)
         } catch {
-            abandon(group, into: &effects)
-            return false
+            return abandon(group, into: &effects)
         }
         effects.append(
             .file(
@@ -105,7 +104,6 @@ package struct SnapshotReceiver {
         if isSyncing(group) {
             effects.append(.file(.finish(group, index), .receivedFile(group, index)))
         }
-        return true
     }
 
     /// The leader may send more. The end of the file is acknowledged only once it is durable.

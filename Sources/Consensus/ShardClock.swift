@@ -67,9 +67,6 @@ package struct ShardClock: Sendable {
         self.recovered = highest
     }
 
-    /// Whether any stamp was ever seen.
-    package var hasStamp: Bool { observation != nil || recovered != nil }
-
     /// Sets the clock by a stamp that a leader sent.
     ///
     /// - Parameters:

@@ -4,9 +4,6 @@ package import Primitives
 
 /// A bound UDP socket. Bound to `::`, it speaks v4 as well.
 @safe package final class UDPSocket: LoopObject {
-    /// Packets that were not sent because the socket was full or the system refused them.
-    package private(set) var dropCount = 0
-
     private let loop: Loop
     private let isVersionSix: Bool
     private let reaches: (versionFour: Bool, versionSix: Bool)
@@ -104,12 +101,11 @@ package import Primitives
     /// Sends one packet, or drops it: UDP promises no more than that.
     package func send(_ bytes: Span<UInt8>, to address: SocketAddress) {
         guard isOpen else { return }
-        let status = unsafe bytes.withUnsafeBufferPointer { bytes in
+        _ = unsafe bytes.withUnsafeBufferPointer { bytes in
             var buffer = unsafe uv_buf_t(UnsafeRawBufferPointer(bytes))
             return unsafe address.mapped(toVersionSix: isVersionSix).withPointer {
                 unsafe uv_udp_try_send(udp, &buffer, 1, $0)
             }
         }
-        if status < 0 { dropCount += 1 }
     }
 }

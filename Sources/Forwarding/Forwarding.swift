@@ -276,7 +276,6 @@ package struct Forwarding: ~Copyable {
                 } else if key.isEmpty, !database.isSharded {
                     services.cluster.shardedStreams.noteRefusedFlush(of: database)
                 } else {
-                    services.statistics.badFrames += 1
                     continue
                 }
                 if let session = client(flow, services),
@@ -297,7 +296,7 @@ package struct Forwarding: ~Copyable {
                 positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
             case .batchReply(_, let bytes): batchReplies.append(bytes)
             case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch:
-                services.statistics.badFrames += 1
+                break
             }
         }
         return news

@@ -249,7 +249,7 @@ package struct Replicas: ~Copyable {
             receive(decoded, from: node, now: now, using: &services)
         case .stateReport:
             let report = try StateReport(decoding: frame.body)
-            guard report.from.node == node else { return services.statistics.badFrames += 1 }
+            guard report.from.node == node else { return }
             if handOn(frame, from: node, ifElsewhere: report.group, using: &services) { return }
             receive(report, now: now, using: &services)
         case .memory:
@@ -286,7 +286,6 @@ package struct Replicas: ~Copyable {
         var elsewhere = SortedMap<Int, [UInt8]>()
         while let message = reader.next(keep: { keep(payload: $1, of: $0) }) {
             guard message.from.node == node, message.to.node == services.settings.nodeID else {
-                services.statistics.badFrames += 1
                 continue
             }
             let loop = services.cluster.loop(of: message.group)
@@ -307,7 +306,6 @@ package struct Replicas: ~Copyable {
                 handleRaftEffects(of: index, now: now, using: &services)
             }
         }
-        services.statistics.badFrames += reader.unreadableCount
         let type: FrameType = frame.type == .datagram ? .datagram : .sizedConsensus
         for (loop, bytes) in elsewhere {
             services.outbox.post(.frame(from: node, PeerFrame(type: type, body: bytes)), to: loop)

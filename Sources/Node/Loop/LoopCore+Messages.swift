@@ -38,10 +38,10 @@ extension LoopCore {
                 try receiveRequests(frame, from: node, isRelayed: isRelayed, now: now)
             case .forwarded: try receiveReplies(frame, from: node, now: now)
             case .query: try receiveQuery(frame, from: node, now: now)
-            case .controlPlane: services.statistics.badFrames += 1
+            case .controlPlane: break
             }
         } catch {
-            services.statistics.badFrames += 1
+            // A malformed frame is dropped, like a lost one.
         }
     }
 
@@ -90,10 +90,7 @@ extension LoopCore {
                 incoming.receive(part: part, of: key, from: origin, now: now, using: &services)
             case .closed(let connection): incoming.close(connection, of: origin, using: &services)
             case .unblock(let key, let ending):
-                guard let ending = WaitEnding(rawValue: ending) else {
-                    services.statistics.badFrames += 1
-                    continue
-                }
+                guard let ending = WaitEnding(rawValue: ending) else { continue }
                 guard let session = incoming.session(key, of: origin) else { continue }
                 if ending == .gone {
                     incoming.cancelWait(of: session, now: now, using: &services)
@@ -122,7 +119,7 @@ extension LoopCore {
             case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
                 .receipt,
                 .position:
-                services.statistics.badFrames += 1
+                break
             }
         }
     }
@@ -338,7 +335,6 @@ extension LoopCore {
         guard let row = services.executor.parseKept(bytes, into: &frame),
             services.executor.table.rows[row].isDoneByShard
         else {
-            services.statistics.badFrames += 1
             incoming.refuse(index, from: number, using: &services)
             return .refused
         }
@@ -380,9 +376,7 @@ extension LoopCore {
     ) throws(DecodingFailure) {
         let reader = try ForwardReader(frame.body)
         guard reader.loop == services.settings.loopIndex else {
-            guard reader.loop < services.settings.loopCount else {
-                return services.statistics.badFrames += 1
-            }
+            guard reader.loop < services.settings.loopCount else { return }
             return services.outbox.post(.frame(from: node, frame), to: reader.loop)
         }
         guard services.outbox.isOwn(reader.incarnation) else { return }

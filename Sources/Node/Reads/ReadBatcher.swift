@@ -290,9 +290,7 @@ struct ReadBatcher: ~Copyable {
     mutating func receive(
         _ frame: [UInt8], in range: Range<Int>, now: Moment, _ services: inout LoopServices
     ) {
-        guard let reply = try? ReadBatch.Reply(decoding: frame, in: range) else {
-            return services.statistics.badFrames += 1
-        }
+        guard let reply = try? ReadBatch.Reply(decoding: frame, in: range) else { return }
         let round = reply.number >> Self.positionBitCount &- firstRound
         let position = Int(reply.number & (1 << Self.positionBitCount - 1))
         guard round < sent.count, case let round = Int(round),

@@ -162,12 +162,9 @@ extension Replicas {
                 snapshot, of: group, from: node, decoding: decoding, now: now.boot,
                 into: &snapshotEffects)
         }
-        if !snapshots.receiver.take(
+        snapshots.receiver.take(
             bytes, at: offset, of: snapshot, group, from: node, now: now.boot,
             into: &snapshotEffects)
-        {
-            services.statistics.badFrames += 1
-        }
     }
 
     /// A replica with little or no state builds the new one during the transfer. `nil` if two states would take too much memory.

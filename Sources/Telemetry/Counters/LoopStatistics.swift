@@ -86,7 +86,6 @@ package struct LoopStatistics: Equatable, Sendable {
     package var elections = 0
     package var leadershipsLost = 0
     package var proposalsLost = 0
-    package var badFrames = 0
     /// How often the disk became full, and hung.
     package var fullDisks = 0
     package var hungDisks = 0
