@@ -42,12 +42,12 @@ package enum Simulation {
             for host in node.process?.loops ?? [] { world.marks.add(host.core.counters) }
         }
         world.checkDifferences()
-        world.marks.votesKept = world.promises.keptVoteCount
-        world.marks.acknowledgementsKept = world.promises.keptAcknowledgementCount
-        world.marks.largeClusters = plan.nodeCount == 7 ? 1 : 0
-        world.marks.equalStamps = world.stamps.agreementCount
-        world.marks.jointElections = world.majorities.jointElectionCount
-        world.marks.jointCommits = world.majorities.jointCommitCount
+        world.marks[.votesKept] = world.promises.keptVoteCount
+        world.marks[.acknowledgementsKept] = world.promises.keptAcknowledgementCount
+        world.marks[.largeClusters] = plan.nodeCount == 7 ? 1 : 0
+        world.marks[.equalStamps] = world.stamps.agreementCount
+        world.marks[.jointElections] = world.majorities.jointElectionCount
+        world.marks[.jointCommits] = world.majorities.jointCommitCount
         var report = SeedReport(seed: seed, plan: plan.description)
         report.counts =
             world.messages?.counts ?? world.drillClients?.counts ?? world.workload.counts
@@ -66,7 +66,6 @@ package enum Simulation {
         }
         report.marks = world.marks
         report.digest = world.trace.digest
-        report.eventCount = world.trace.count
         report.virtualSeconds = Int(world.now / .seconds(1))
         report.violations = world.violations
         report.undecidedCount = undecidedCount
@@ -173,7 +172,7 @@ package enum Simulation {
         }
         world.run(until: world.now + .seconds(2))
         guard world.waitForIdle() else { return }
-        world.marks.lines += world.checkLines() + (world.checkLockLine() ? 1 : 0)
+        world.marks[.lines] += world.checkLines() + (world.checkLockLine() ? 1 : 0)
         world.drainQueues()
         world.withWorkload { workload, now, effects in
             workload.readPartitions(

@@ -2,42 +2,37 @@ package import Workloads
 
 /// The sum of many seeds, and the report on them.
 package struct SimulationBatch: Sendable {
+    /// The seeds of one family, and the paths that they have reached.
+    private struct Family<Path: CaseIterable & RawRepresentable<String>> {
+        /// This many seeds must reach every path.
+        let representativeCount: Int
+        var seedCount = 0
+        var marks = PathMarks<Path>()
+
+        var line: String? { seedCount == 0 ? nil : "judged: " + marks.summary }
+        var missing: [String] { seedCount < representativeCount ? [] : marks.missing }
+
+        mutating func add(_ reached: PathMarks<Path>?) {
+            guard let reached else { return }
+            seedCount += 1
+            marks += reached
+        }
+    }
+
     /// A batch of at least this many seeds must have reached every rare path.
     package static let representativeCount = 200
-    /// The same for the seeds that are about messages, and their paths.
-    package static let representativeMessageCount = 40
-    /// The same for those about eviction.
-    package static let representativeEvictionCount = 12
-    /// The same for those about growth.
-    package static let representativeGrowthCount = 24
-    /// The same for seeds about splits.
-    package static let representativeSplitCount = 32
-    /// The same for seeds with spread keys.
-    package static let representativeSpreadCount = 8
-    /// The same for mixed seeds.
-    package static let representativeMixedCount = 30
 
     package let bug: PlantedBug?
     package private(set) var seedCount = 0
     package private(set) var counts = OperationCounts()
     package private(set) var marks = Marks()
-    /// How many of the seeds were about messages.
-    package private(set) var messageSeedCount = 0
-    package private(set) var messageMarks = MessageMarks()
-    /// The same for eviction.
-    package private(set) var evictionSeedCount = 0
-    package private(set) var evictionMarks = EvictionMarks()
-    /// The same for growth.
-    package private(set) var growthSeedCount = 0
-    package private(set) var growthMarks = GrowthMarks()
-    /// The same for splits.
-    package private(set) var splitSeedCount = 0
-    package private(set) var splitMarks = SplitMarks()
+    private var messages = Family<MessagePath>(representativeCount: 40)
+    private var eviction = Family<EvictionPath>(representativeCount: 12)
+    private var growth = Family<GrowthPath>(representativeCount: 24)
+    private var splits = Family<SplitPath>(representativeCount: 32)
+    private var spread = Family<SpreadPath>(representativeCount: 8)
+    private var mixed = Family<MixedPath>(representativeCount: 30)
     private var drillSeedCount = 0
-    private var spreadSeedCount = 0
-    private var spreadMarks = SpreadMarks()
-    private var mixedSeedCount = 0
-    private var mixedMarks = MixedMarks()
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -61,30 +56,12 @@ package struct SimulationBatch: Sendable {
         if SimulationPlan.isDrill(report.seed) { drillSeedCount += 1 }
         counts += report.counts
         marks += report.marks
-        if let reached = report.messageMarks {
-            messageSeedCount += 1
-            messageMarks += reached
-        }
-        if let reached = report.evictionMarks {
-            evictionSeedCount += 1
-            evictionMarks += reached
-        }
-        if let reached = report.growthMarks {
-            growthSeedCount += 1
-            growthMarks += reached
-        }
-        if let reached = report.splitMarks {
-            splitSeedCount += 1
-            splitMarks += reached
-        }
-        if let reached = report.spreadMarks {
-            spreadSeedCount += 1
-            spreadMarks += reached
-        }
-        if let reached = report.mixedMarks {
-            mixedSeedCount += 1
-            mixedMarks += reached
-        }
+        messages.add(report.messageMarks)
+        eviction.add(report.evictionMarks)
+        growth.add(report.growthMarks)
+        splits.add(report.splitMarks)
+        spread.add(report.spreadMarks)
+        mixed.add(report.mixedMarks)
         if report.undecidedCount > 0 {
             undecided.append((report.seed, report.undecidedCount))
         }
@@ -99,48 +76,20 @@ package struct SimulationBatch: Sendable {
         }
     }
 
-    /// Adds what another batch of the same bug has added up.
-    package mutating func add(_ other: SimulationBatch) {
-        seedCount += other.seedCount
-        counts += other.counts
-        marks += other.marks
-        messageSeedCount += other.messageSeedCount
-        messageMarks += other.messageMarks
-        evictionSeedCount += other.evictionSeedCount
-        evictionMarks += other.evictionMarks
-        growthSeedCount += other.growthSeedCount
-        growthMarks += other.growthMarks
-        splitSeedCount += other.splitSeedCount
-        splitMarks += other.splitMarks
-        drillSeedCount += other.drillSeedCount
-        spreadSeedCount += other.spreadSeedCount
-        spreadMarks += other.spreadMarks
-        mixedSeedCount += other.mixedSeedCount
-        mixedMarks += other.mixedMarks
-        undecided += other.undecided
-        agreementCount += other.agreementCount
-        failedSeeds += other.failedSeeds
-        tellingSeeds += other.tellingSeeds
-        unsteadySeeds += other.unsteadySeeds
-    }
-
     /// A summary of the batch, for people.
     package var lines: [String] {
         let share = counts.total == 0 ? 0 : counts.done * 100 / counts.total
-        let ofMessages = messageSeedCount == 0 ? [] : ["judged: " + messageMarks.summary]
-        let ofEviction = evictionSeedCount == 0 ? [] : ["judged: " + evictionMarks.summary]
-        let ofGrowth = growthSeedCount == 0 ? [] : ["judged: " + growthMarks.summary]
-        let ofSplits = splitSeedCount == 0 ? [] : ["judged: " + splitMarks.summary]
-        let ofSpread = spreadSeedCount == 0 ? [] : ["judged: " + spreadMarks.summary]
-        let ofMixed = mixedSeedCount == 0 ? [] : ["judged: " + mixedMarks.summary]
+        let families = [
+            messages.line, eviction.line, growth.line, splits.line, spread.line, mixed.line,
+        ]
         return [
             "\(seedCount) seeds: \(counts.done) operations done (\(share) %), "
                 + "\(counts.refused) refused, \(counts.unknown) unknown",
-            "\(marks.elections) elections, \(marks.crashes) crashes, \(marks.powerCuts) power cuts, "
-                + "\(marks.snapshotsInstalled) snapshots installed, \(marks.truncations) truncations",
+            "\(marks[.elections]) elections, \(marks[.crashes]) crashes, \(marks[.powerCuts]) power cuts, "
+                + "\(marks[.snapshotsInstalled]) snapshots installed, \(marks[.truncations]) truncations",
             "faults and rare paths that were met: "
                 + marks.all.map { "\($0.name) \($0.count)" }.joined(separator: ", "),
-        ] + [ofMessages, ofEviction, ofGrowth, ofSplits, ofSpread, ofMixed].joined()
+        ] + families.compactMap { $0 }
     }
 
     /// What is wrong with the batch as a whole; empty when all is well.
@@ -153,29 +102,18 @@ package struct SimulationBatch: Sendable {
         if counts.done * 2 < counts.total {
             faults.append("only \(counts.done) of \(counts.total) operations were done")
         }
-        if messageSeedCount >= Self.representativeMessageCount {
-            faults += messageMarks.missing.map { "no seed reached: \($0)" }
-        }
-        if evictionSeedCount >= Self.representativeEvictionCount {
-            faults += evictionMarks.missing.map { "no seed reached: \($0)" }
-        }
-        if growthSeedCount >= Self.representativeGrowthCount {
-            faults += growthMarks.missing.map { "no seed reached: \($0)" }
-        }
-        if splitSeedCount >= Self.representativeSplitCount {
-            faults += splitMarks.missing.map { "no seed reached: \($0)" }
-        }
-        if spreadSeedCount >= Self.representativeSpreadCount {
-            faults += spreadMarks.missing.map { "no seed reached: \($0)" }
-        }
-        if mixedSeedCount >= Self.representativeMixedCount {
-            faults += mixedMarks.missing.map { "no seed reached: \($0)" }
-        }
-        let ordinaryCount =
-            seedCount - messageSeedCount - evictionSeedCount - growthSeedCount - splitSeedCount
-            - drillSeedCount - spreadSeedCount - mixedSeedCount
+        let missing = [
+            messages.missing, eviction.missing, growth.missing, splits.missing, spread.missing,
+            mixed.missing,
+        ]
+        faults += missing.joined().map { "no seed reached: \($0)" }
+        let familyCounts = [
+            messages.seedCount, eviction.seedCount, growth.seedCount, splits.seedCount,
+            spread.seedCount, mixed.seedCount,
+        ]
+        let ordinaryCount = seedCount - drillSeedCount - familyCounts.reduce(0, +)
         guard ordinaryCount >= Self.representativeCount else { return faults }
-        faults += marks.missing.map { "no seed reached: \($0)" }
+        faults += marks.all.filter { $0.count == 0 }.map { "no seed reached: \($0.name)" }
         if counts.refused == 0 { faults.append("no operation was refused") }
         if counts.unknown == 0 { faults.append("no operation had an unknown outcome") }
         if agreementCount == 0 { faults.append("no two nodes were ever compared") }
@@ -216,7 +154,6 @@ package struct SeedReport: Equatable, Sendable {
     package var mixedMarks: MixedMarks?
     /// A hash over everything that happened: equal for every run of the seed.
     package var digest: UInt64 = 0
-    package var eventCount = 0
     package var virtualSeconds = 0
     /// What was promised and not kept.
     package var violations: [String] = []

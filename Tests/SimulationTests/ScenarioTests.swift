@@ -90,7 +90,7 @@ import Workloads
         }
         try require(world.mayLose)
         world.restoreCopy(0, id, cutOff: 1)
-        expect(world.marks.oldCopies, equals: (isPeerDownSinceCopy ? 0 : 1))
+        expect(world.marks[.oldCopies], equals: (isPeerDownSinceCopy ? 0 : 1))
         world.scheduleStart(2, after: .milliseconds(200))
         world.run(until: world.now + .seconds(4))
         expect(world.violations, equals: [])

@@ -127,9 +127,7 @@ import Testing
         batch.add(report(8), second: report(8, digest: 2))
         expect(
             batch.faults, equals: ["seed 7 failed", "seed 8 took another course the second time"])
-        var sum = SimulationBatch()
-        sum.add(batch)
-        expect(sum.failedSeeds == [7] && sum.unsteadySeeds == [8] && sum.seedCount == 2)
+        expect(batch.failedSeeds == [7] && batch.unsteadySeeds == [8] && batch.seedCount == 2)
     }
 
     @Test("a history that was too hard to judge is a fault, with its seed")

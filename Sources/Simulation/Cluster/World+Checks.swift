@@ -177,7 +177,7 @@ extension World {
         switch message {
         case .groupStatus(let reports):
             for report in reports {
-                if report.configuration.isJoint { marks.jointConfigurations += 1 }
+                if report.configuration.isJoint { marks[.jointConfigurations] += 1 }
                 guard report.isLeader else { continue }
                 if let fault = canonical.leads(
                     group: report.group, term: report.term, replica: report.replica,
@@ -212,8 +212,8 @@ extension World {
                 (metadata, isMetadataInDoubt) = (state, isInDoubt)
             }
             if state.isFormed {
-                marks.joinedNodes = max(
-                    marks.joinedNodes, state.nodes.count - state.initialMembers.count)
+                marks[.joinedNodes] = max(
+                    marks[.joinedNodes], state.nodes.count - state.initialMembers.count)
             }
         case .quarantines(let replicas): checkDifferences(replicas, life.node)
         case .contradiction(let node, let text):

@@ -50,7 +50,7 @@ extension World {
             scheduleStart(machine, after: restartDelay())
         }
         if !corrupt.isEmpty { loss = .corruption(corrupt) }
-        if corrupt.count > 1 { marks.severalCorrupt += 1 }
+        if corrupt.count > 1 { marks[.severalCorrupt] += 1 }
     }
 
     /// What corruption to a running node may cost; `nil` if some group can't bear that.
@@ -94,10 +94,10 @@ extension World {
             "disk \(disk): the write of \(lost.bytes.count) bytes at \(lost.offset) of "
             + "\(lost.name) is lost"
         guard isMisdirected else {
-            marks.lostWrites += 1
+            marks[.lostWrites] += 1
             return what
         }
-        marks.misdirectedWrites += 1
+        marks[.misdirectedWrites] += 1
         let drawn = random.below(plan.loopCount)
         // At the beginning of another WAL's segment, a header looks as if somebody had mixed up the files: the node
         // then refuses to start.
@@ -117,7 +117,7 @@ extension World {
         for _ in 0..<random.number(in: 1...3) {
             let choices = places.isEmpty ? names : others
             guard let place = nodes[node].disks[disk].rot(in: choices) else { break }
-            marks.rottenBytes += 1
+            marks[.rottenBytes] += 1
             places.append("\(place.offset) of \(place.name)")
             if place.name == WALFile.head.name { break }
         }
@@ -154,7 +154,7 @@ extension World {
             let place = nodes[life.node].disks[disk].rot(in: [name])
         else { return }
         rotsNextSnapshot = false
-        marks.rottenBytes += 1
+        marks[.rottenBytes] += 1
         loss = .corruption([corrupt])
         trace.record(
             .fault, at: now, host: life.node,
@@ -181,7 +181,7 @@ extension World {
         let isWhole = corrupt.replicas.allSatisfy {
             gone.contains($0) || isBack($0.replica, of: $0.group, on: $0.node)
         }
-        if isWhole { marks.rebuilds += gone.count }
+        if isWhole { marks[.rebuilds] += gone.count }
         return isWhole
     }
 
@@ -198,7 +198,7 @@ extension World {
                 group: found.group, replica: found.replica, node: nodeID)
             guard !quarantined.contains(replica) else { continue }
             quarantined.append(replica)
-            marks.quarantines += 1
+            marks[.quarantines] += 1
             if case .corruption(let corrupt)? = loss,
                 corrupt.contains(where: { $0.machine == node })
             {

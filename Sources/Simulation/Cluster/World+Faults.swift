@@ -455,7 +455,7 @@ extension World {
         guard let process = nodes[node].process, let successor = nodes[target].process else {
             return
         }
-        marks.transfers += 1
+        marks[.transfers] += 1
         trace.record(
             .post, at: now, host: node, UInt64(group.rawValue), UInt64(target), text: "transfer")
         for loop in process.loops.indices {

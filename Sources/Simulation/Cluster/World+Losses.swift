@@ -60,7 +60,7 @@ extension World {
         guard !lost.isEmpty else { return }
         loss = .replicas(lost.map(\.replica))
         for (node, loop, replica) in lost {
-            marks.quarantines += 1
+            marks[.quarantines] += 1
             quarantined.append(replica)
             trace.record(
                 .fault, at: now, host: node,
@@ -175,7 +175,7 @@ extension World {
             nodes[node].disks[disk].restore(nodes[node].oldDisks[disk])
         }
         promises.allowForgetting(by: id)
-        marks.oldCopies += 1
+        marks[.oldCopies] += 1
         trace.record(.fault, at: now, host: node, text: "node \(id) got an old copy of its disks")
         scheduleStart(node, after: .milliseconds(100))
         isolate(other, for: .seconds(4))
@@ -284,11 +284,11 @@ extension World {
                 !isGone($0.replica, from: $0.group, on: $0.node)
                     && !isBack($0.replica, of: $0.group, on: $0.node)
             }
-            marks.rebuilds += lost.count - rest.count
+            marks[.rebuilds] += lost.count - rest.count
             loss = rest.isEmpty ? nil : .replicas(rest)
         case .node(let id, let machine):
             if metadata.removedNodes.contains(id) {
-                marks.replacements += 1
+                marks[.replacements] += 1
                 loss = nil
             } else if let new = nodes[machine].process?.nodeID, new != id,
                 metadata.nodes[new] != nil, metadata.departures[id]?.successor == nil
@@ -297,7 +297,7 @@ extension World {
             }
         case .departure(let id):
             if metadata.removedNodes.contains(id) {
-                marks.replacements += 1
+                marks[.replacements] += 1
                 loss = nil
             } else if metadata.departures[id] == nil {
                 // The request was lost on its way.

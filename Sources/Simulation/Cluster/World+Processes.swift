@@ -52,8 +52,8 @@ extension World {
                 from: directory, settings: settings.wal, deferral: .ofShards,
                 bootID: nodes[node].clock.bootID,
                 seed: random.next(), now: moment)
-            if recovery.report.cut != nil { marks.tornTails += 1 }
-            marks.amnesiacStarts += recovery.groups.count(where: \.isAmnesiac)
+            if recovery.report.cut != nil { marks[.tornTails] += 1 }
+            marks[.amnesiacStarts] += recovery.groups.count(where: \.isAmnesiac)
             checkPromises(of: nodeID, recovery.groups)
             let found = recovery.groups
             let core = try LoopCore(
@@ -159,7 +159,7 @@ extension World {
     /// The process ends at once; what it has written stays in the page cache.
     func crash(_ node: Int) {
         guard endProcess(node, isSilent: false) else { return }
-        marks.crashes += 1
+        marks[.crashes] += 1
         trace.record(.process, at: now, host: node, text: "crash")
         for disk in nodes[node].disks.indices { nodes[node].disks[disk].crashProcess(now: now) }
     }
@@ -168,7 +168,7 @@ extension World {
     func cutPower(_ node: Int, losing known: UnsyncedLoss? = nil) {
         allowForgetting(node)
         _ = endProcess(node, isSilent: true)
-        marks.powerCuts += 1
+        marks[.powerCuts] += 1
         let loss = known ?? UnsyncedLoss.draw(from: &random)
         trace.record(.process, at: now, host: node, text: "power cut, of unsynced writes \(loss)")
         let oldest = nodes[node].disks.compactMap(\.oldestUnsyncedTime).min()
@@ -217,7 +217,7 @@ extension World {
         trace.record(.process, at: now, host: life.node, text: "stop: \(reason)")
         switch reason {
         case .diskFailure:
-            marks.failedSyncs += 1
+            marks[.failedSyncs] += 1
             allowForgetting(life.node)
             // An only copy loses what it has acknowledged since its last sync.
             if plan.durability == .periodic, plan.seedNodeCount == 1 {
@@ -253,7 +253,7 @@ extension World {
         guard forgetful.count >= majority else { return }
         let start = forgetful.compactMap(\.forgotSince).min() ?? time
         allowedLosses.append(min(start, now)...now + .seconds(1))
-        marks.allowedLosses += 1
+        marks[.allowedLosses] += 1
         canonical.allowRewrite()
         commits.allowRewrite()
         stamps.allowRewrite()

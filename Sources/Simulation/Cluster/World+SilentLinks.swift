@@ -46,7 +46,7 @@ extension World {
                 client: workload.client(of: partition, 0))
             guard waitForIdle() else { return }
         }
-        marks.writesBesideSilentLinks += 1
+        marks[.writesBesideSilentLinks] += 1
         if now >= end { violate("no write is done while links are silent and datagrams arrive") }
     }
 

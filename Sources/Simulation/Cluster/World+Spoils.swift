@@ -15,7 +15,7 @@ extension World {
         else { return }
         loss = .spoilt(spoilt.replica, of: spoilt.group)
         spoiltGroups.append(spoilt.group)
-        marks.spoiltReplicas += 1
+        marks[.spoiltReplicas] += 1
         trace.record(
             .fault, at: now, host: node,
             text: "the state of replica \(spoilt.replica) of group \(spoilt.group) is spoilt")
@@ -67,9 +67,10 @@ extension World {
     /// If replicas were found to differ although none was spoilt, they or the comparison have a defect.
     func checkDifferences() {
         // A learner that keeps lost entries takes reports on the ones in their place for differences. No replica is given up for it.
-        guard marks.spoiltReplicas == 0, allowedLosses.isEmpty, marks.stateDifferences > 0 else {
+        guard marks[.spoiltReplicas] == 0, allowedLosses.isEmpty, marks[.stateDifferences] > 0
+        else {
             return
         }
-        violate("\(marks.stateDifferences) replicas were found to differ from the majority")
+        violate("\(marks[.stateDifferences]) replicas were found to differ from the majority")
     }
 }

@@ -15,7 +15,7 @@ extension World {
         trace.record(
             .process, at: now, host: node, UInt64(featureVersion), text: "installs another release")
         nodes[node].featureVersion = featureVersion
-        marks.upgrades += 1
+        marks[.upgrades] += 1
         crash(node)
         scheduleStart(node, after: restartDelay())
     }

@@ -437,7 +437,7 @@ final class World {
     // MARK: Disks
 
     private func submit(_ operation: DiskOperation, _ life: NodeLife, disk: Int) {
-        if case .rename = operation { marks.recycledSegments += 1 }
+        if case .rename = operation { marks[.recycledSegments] += 1 }
         nodes[life.node].disks[disk].submit(operation)
         beginDisk(life, disk)
     }
@@ -454,9 +454,9 @@ final class World {
             nodes[life.node].disks[disk].isFull, nodes[life.node].disks[disk].reserveUsedByteCount
         )
         let result = nodes[life.node].disks[disk].finish(now: now)
-        if nodes[life.node].disks[disk].reserveUsedByteCount > used { marks.reserveUses += 1 }
+        if nodes[life.node].disks[disk].reserveUsedByteCount > used { marks[.reserveUses] += 1 }
         if isFull, result == .done, case .create(_, 1...)? = operation {
-            marks.makeshiftSegments += 1
+            marks[.makeshiftSegments] += 1
         }
         trace.record(
             .disk, at: now, host: life.node, UInt64(disk), UInt64(result == .done ? 0 : 1),
