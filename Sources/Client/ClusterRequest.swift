@@ -8,7 +8,6 @@ import RESP
 final class ClusterRequest {
     private let client: ClusterClient
     private let words: [[UInt8]]
-    private let slot: SlotID
     private let isRepeatable: Bool
     private var completion: ClusterClient.Completion?
 
@@ -25,7 +24,6 @@ final class ClusterRequest {
     ) {
         self.client = client
         self.words = words
-        self.slot = slot
         self.isRepeatable = isRepeatable
         self.completion = completion
         deadline = LoopTimer(loop: client.loop)

@@ -16,8 +16,7 @@ struct BatchReader {
         /// What is wrong with a record that is not intact.
         var corruption: Corruption {
             Corruption(
-                range: offset..<body.upperBound, what: "a record with a wrong checksum",
-                group: head.group)
+                range: offset..<body.upperBound, what: "a record with a wrong checksum")
         }
     }
 
@@ -36,8 +35,6 @@ struct BatchReader {
         /// Where the corruption is; up to the end of the batch or the segment when its length is not known.
         var range: Range<Int>
         var what: String
-        /// The record's group, when only the body of a record is corrupt.
-        var group: GroupID?
     }
 
     /// The batch at `offset`, all of it intact; `number` is what it must be numbered, where that is known.

@@ -25,7 +25,6 @@ package struct NodeRecord: Equatable, Sendable {
     package var peer: Address { addresses.peer }
     package var cluster: Address { addresses.cluster }
     package var plain: Address { addresses.plain }
-    package var admin: Address { addresses.admin }
 
     /// The node's member of group 0.
     package var metadataMember: Member { Member(replica: metadataReplica, node: id) }

@@ -65,7 +65,6 @@ package struct Workload: Sendable {
     private let patience: UInt64 = .seconds(3)
     /// Whether clients never close their connections while their requests wait to be served.
     package var areClientsPatient = false
-    private let activeCount: Int
     private let kinds: [PartitionKind]
     /// Where keys may be evicted, which those of partitions must not be.
     private let memory: MemoryPlan?
@@ -97,7 +96,6 @@ package struct Workload: Sendable {
         self.plainDatabaseZero = plainDatabaseZero
         clients = Array(repeating: Client(), count: clientCount)
         self.nodes = nodes
-        self.activeCount = activeCount
         generator = SeededGenerator(seed: seed)
         for place in 0..<activeCount { active.append(addPartition(at: place)) }
     }
