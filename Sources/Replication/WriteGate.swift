@@ -22,8 +22,6 @@ package struct WriteGate: Equatable, Sendable {
     /// How long a follower counts before its first acknowledgment in a term, so that a leadership transfer refuses no write.
     private static let graceMilliseconds = 1000
 
-    package init() {}
-
     /// Whether a leader with these followers must refuse writes.
     func lacksReplicas(_ followers: @autoclosure () -> [FollowerProgress], now: Instant) -> Bool {
         guard followerCount > 0, lagSeconds > 0 else { return false }

@@ -44,8 +44,6 @@ package struct GroupProgress: Equatable, Sendable {
     package var raft = RaftGroup.Mark()
     package var appliedIndex = LogIndex.zero
     package var appliedStamp: Int64 = 0
-
-    package init() {}
 }
 
 extension LoopCore {

@@ -28,8 +28,6 @@ package struct StreamContents: Equatable, Sendable {
     var entries: [Entry] = []
     var group: Group?
 
-    package init() {}
-
     package func hash(into hash: inout StableHash) {
         for entry in entries {
             hash.combine(entry.id.milliseconds)
