@@ -1,7 +1,6 @@
 import Gossip
 import NodeProtocol
 package import Primitives
-import Telemetry
 import Topology
 
 /// Which nodes lead and which are alive, and since when both have stayed the same.

@@ -1,4 +1,3 @@
-import Consensus
 import Gossip
 import NodeProtocol
 import Primitives

@@ -1,5 +1,4 @@
 import CPrimitives
-import Primitives
 
 /// A pattern for names, as Redis has them: `*`, `?`, `[a-z]`, `[^a]`, and `\` to take a byte as it is.
 ///

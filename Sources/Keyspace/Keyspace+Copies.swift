@@ -1,5 +1,3 @@
-import Primitives
-
 /// Giving keys other names.
 extension Keyspace {
     /// Moves the value of a key that is present, with its deadline, to another key.

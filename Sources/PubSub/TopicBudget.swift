@@ -1,5 +1,4 @@
 import Commands
-import Primitives
 import ShardState
 
 /// Bounds the memory of an event loop's subscriptions and tracking prefixes (docs/internals/networking.md).

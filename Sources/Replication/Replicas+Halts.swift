@@ -2,7 +2,6 @@ import Commands
 import Primitives
 import Sessions
 import ShardState
-import Topology
 
 /// A replica stops before an entry that has crashed this node twice, or that a later release has written
 /// (docs/decisions/0011). It keeps its log and its vote; the other shards go on.

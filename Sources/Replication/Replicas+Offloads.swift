@@ -1,7 +1,6 @@
 import Commands
 import NodeProtocol
 import Primitives
-import RESP
 import Sessions
 import ShardState
 

@@ -1,6 +1,5 @@
 import Commands
 import Keyspace
-import Primitives
 import RESP
 import Sessions
 

@@ -1,4 +1,3 @@
-import Commands
 import Keyspace
 import Primitives
 import Topology

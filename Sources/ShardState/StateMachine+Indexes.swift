@@ -2,8 +2,6 @@ import Commands
 import Keyspace
 import Primitives
 import RESP
-import Search
-import Topology
 
 /// Paces the upkeep of search indexes (docs/internals/search.md). It never affects a result, because a search catches up first.
 extension StateMachine {

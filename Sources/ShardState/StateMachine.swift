@@ -1,8 +1,6 @@
-import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
-import Topology
 
 /// One replica of a ``ReplicatedState``, with what only that replica knows: its counters, its snapshot in progress and its
 /// lifecycle. One thread has it at a time: the event loop, or a worker (``Loan``).

@@ -1,5 +1,3 @@
-import RESP
-
 /// When fields of a hash or members of a set are to end, as an argument says it.
 package enum ElementExpiration {
     /// The latest deadline (Redis: `HFE_MAX_ABS_TIME_MSEC`).

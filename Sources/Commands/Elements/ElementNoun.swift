@@ -1,5 +1,3 @@
-import RESP
-
 /// What a TTL command calls the elements of its key. Hashes and sets share their syntax but for these words.
 package enum ElementNoun: String {
     case field

@@ -1,5 +1,4 @@
 import Primitives
-import RESP
 
 /// `byte` in lower case if it is an ASCII letter.
 package func lowercased(_ byte: UInt8) -> UInt8 {

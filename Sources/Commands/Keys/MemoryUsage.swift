@@ -1,5 +1,4 @@
 import Keyspace
-import Primitives
 import RESP
 
 /// The parts of `MEMORY USAGE` that ``ScriptWalks`` needs.

@@ -1,5 +1,3 @@
-import Keyspace
-import Primitives
 import RESP
 
 /// What `CLIENT TRACKING` says (Redis: "Client-side caching reference").

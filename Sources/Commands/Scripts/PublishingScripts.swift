@@ -1,4 +1,3 @@
-import Primitives
 import RESP
 
 /// Tells, before a script runs, whether it may call `PUBLISH`, `SPUBLISH` or `PUBSUB`. It misses a script that computes the name.

@@ -1,6 +1,4 @@
 import Keyspace
-import Primitives
-import RESP
 
 /// When an entry is to enter its stream: `DELAY milliseconds` or `AT unix-time-milliseconds` of `XADD`.
 enum EntryTime {

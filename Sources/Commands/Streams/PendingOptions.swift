@@ -1,5 +1,4 @@
 import Keyspace
-import Primitives
 import RESP
 
 /// The arguments of `XPENDING` behind the group.

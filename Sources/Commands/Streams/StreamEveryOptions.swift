@@ -1,5 +1,4 @@
 import Keyspace
-import Primitives
 import RESP
 
 /// The arguments of `STREAM.EVERY` behind the key.

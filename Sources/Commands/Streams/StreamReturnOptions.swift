@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 import RESP
 

@@ -1,4 +1,3 @@
-import Commands
 import Keyspace
 
 /// A string as a row of bits. Bit 0 is the highest of the first byte; all bits behind the string's end are 0.

@@ -1,6 +1,4 @@
 import Commands
-import Primitives
-import RESP
 
 /// Arguments that the commands on lists, sets and sorted sets share.
 extension Span<UInt8> {

@@ -1,5 +1,4 @@
 import Commands
-import Keyspace
 import RESP
 
 /// The arguments of `LOCK.ACQUIRE` and `LOCK.RENEW`.

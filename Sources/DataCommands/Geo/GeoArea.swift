@@ -1,5 +1,3 @@
-import Commands
-
 /// The circle or box in which a search looks for members.
 struct GeoArea {
     /// In meters, from the center.

@@ -1,5 +1,3 @@
-import Commands
-
 /// A cell of a grid that divides the map into 2^depth columns and as many rows.
 ///
 /// A member's score is the ``code`` of its cell in the finest grid. So the members of any cell have one range of scores.

@@ -1,5 +1,3 @@
-import Commands
-
 /// The cells that a search reads: the product of up to three columns and up to three rows of one grid.
 ///
 /// The grid and the order of the cells decide the order of an unsorted reply, and which members `ANY` finds and

@@ -1,4 +1,3 @@
-import Commands
 import Search
 
 /// A point on the map, in degrees. Distances are in meters, on a sphere.

@@ -1,5 +1,3 @@
-import Commands
-
 /// Sine, cosine and arcsine with the same bits on every machine.
 ///
 /// Those of the C library differ in the last bit between versions and processors, so replicas would store different

@@ -1,4 +1,3 @@
-import Commands
 import Keyspace
 
 /// The dense form of a ``HyperLogLog``: 6 bits for each register, the lowest bits of a byte first.

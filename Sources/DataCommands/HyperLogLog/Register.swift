@@ -1,4 +1,3 @@
-import Commands
 import Keyspace
 
 /// One of the counters of a HyperLogLog. An element's hash chooses a register and a value; the register keeps the

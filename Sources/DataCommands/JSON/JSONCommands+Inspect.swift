@@ -1,7 +1,6 @@
 import Commands
 import JSON
 import Keyspace
-import Primitives
 import RESP
 
 /// The commands that describe each value that a path selects.

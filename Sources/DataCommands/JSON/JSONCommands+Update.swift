@@ -1,7 +1,6 @@
 import Commands
 import JSON
 import Keyspace
-import Primitives
 import RESP
 
 /// The commands that change arrays, strings, numbers or booleans where they are.

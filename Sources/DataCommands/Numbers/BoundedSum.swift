@@ -1,5 +1,3 @@
-import Commands
-
 /// A number that `INCREX` counts with.
 protocol Countable {
     static var zero: Self { get }

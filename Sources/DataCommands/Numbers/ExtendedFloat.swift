@@ -1,5 +1,3 @@
-import Commands
-
 /// A floating-point number with a significand of 64 bits and an exponent of 15: x87's `long double`,
 /// which Redis counts with, computed in integers so that every platform gets the same bits.
 ///

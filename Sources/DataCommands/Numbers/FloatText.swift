@@ -1,5 +1,3 @@
-import Commands
-
 /// The text of an ``ExtendedFloat``: without an allocation for one below 2^64.
 struct FloatText {
     /// What one is in units of the last decimal.

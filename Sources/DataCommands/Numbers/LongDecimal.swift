@@ -1,5 +1,3 @@
-import Commands
-
 /// A natural number of any length, in decimal: the exact digits of what is kept in binary.
 struct LongDecimal {
     /// Eighteen digits each, the lowest first.

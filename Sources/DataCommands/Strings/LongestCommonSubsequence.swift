@@ -1,5 +1,3 @@
-import Commands
-
 /// The longest bytes that two strings have in common, in this order though with gaps (Redis: `LCS`).
 ///
 /// The table of all pairs of beginnings (Wagner and Fischer, "The String-to-String Correction Problem", 1974)

@@ -1,5 +1,3 @@
-import Primitives
-
 /// Operations on one array. Negative indexes count from its end.
 extension JSONDocument {
     /// Elements to insert, prepared once for any number of arrays.

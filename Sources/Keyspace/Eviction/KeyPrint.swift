@@ -1,5 +1,3 @@
-import Primitives
-
 /// Stands for a key among the replicas of its shard, which have the same hashes: the number of its table, and the high 32 and
 /// the low 16 bits of its hash. Two keys may have the same. Written to the log.
 package struct KeyPrint: Equatable, Sendable {

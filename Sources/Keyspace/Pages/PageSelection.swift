@@ -1,5 +1,3 @@
-import Primitives
-
 /// Selects one page of a scan by hash, with a result that doesn't depend on how the elements are stored.
 ///
 /// An element's position is the top 32 bits of its name's hash. The page holds the first `count` elements of a window of

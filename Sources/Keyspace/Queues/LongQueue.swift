@@ -1,5 +1,3 @@
-import Primitives
-
 /// A key that holds, or lately held, a backlog of jobs (docs/internals/memory.md).
 package struct LongQueue: Equatable, Sendable {
     /// A queue is long from either size on. Scripts are judged by them, so a change needs a new feature version.

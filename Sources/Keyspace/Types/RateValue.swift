@@ -1,5 +1,3 @@
-import Primitives
-
 /// What was taken of a key's rate limits, and when.
 ///
 /// Each limit counts in buckets of about a 64th of its period, of which only those are kept in which something was

@@ -1,5 +1,3 @@
-import Primitives
-
 /// Replaying an ``UndoLog`` backwards. To a snapshot under way, the inverses are ordinary changes.
 extension Keyspace {
     /// Restores the state at ``beginUndo()``, except for ``changes``, which gains nothing, and the access times of keys.

@@ -1,4 +1,3 @@
-import Commands
 import NodeProtocol
 package import Primitives
 import PubSub

@@ -1,7 +1,6 @@
 import Commands
 import Forwarding
 import Keyspace
-import NodeProtocol
 import Primitives
 import RESP
 import Replication

@@ -1,7 +1,6 @@
 import Commands
 import NodeProtocol
 package import Primitives
-import RESP
 import ScatterGather
 import Sessions
 import ShardState

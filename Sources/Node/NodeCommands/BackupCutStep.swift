@@ -1,5 +1,4 @@
 import Commands
-import Primitives
 import RESP
 
 /// An option of `BACKUP.SHARD`, with which a client begins the snapshots of all shards between two loans (docs/internals/backup.md).

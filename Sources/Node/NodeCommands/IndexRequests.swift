@@ -1,7 +1,6 @@
 import Commands
 import RESP
 import Sessions
-import ShardState
 
 /// Asks for the reply shapes of `FT.*` that a client's library can read. Both of these libraries speak RESP3 by default.
 enum IndexRequests {

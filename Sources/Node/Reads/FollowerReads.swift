@@ -1,8 +1,6 @@
-import Commands
 import Consensus
 import DequeModule
 import Forwarding
-import Keyspace
 import NodeProtocol
 import Primitives
 import RESP

@@ -1,4 +1,3 @@
-import Commands
 import Primitives
 import ShardState
 import Topology

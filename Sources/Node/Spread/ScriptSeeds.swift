@@ -1,7 +1,6 @@
 import Commands
 import Primitives
 import RESP
-import Sessions
 import ShardState
 
 /// Adds a ``ScriptSeed`` to each script of an event loop's clients.

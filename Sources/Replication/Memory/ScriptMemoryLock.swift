@@ -1,6 +1,5 @@
 import DequeModule
 import NodeProtocol
-import Primitives
 import Sessions
 
 /// A node's lock on the memory for large scripts: one shard at a time holds it, in order of arrival.

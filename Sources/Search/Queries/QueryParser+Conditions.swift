@@ -1,5 +1,3 @@
-import Primitives
-
 /// The conditions on one field.
 extension QueryParser {
     /// Reads what follows `@field`.

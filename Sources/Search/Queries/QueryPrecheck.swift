@@ -1,5 +1,4 @@
 import JSON
-import Primitives
 
 /// Refuses a query that is past a limit by skimming it, before the parser builds anything.
 ///

@@ -1,5 +1,3 @@
-import Keyspace
-import NodeProtocol
 import Primitives
 import RESP
 

@@ -1,5 +1,4 @@
 import DequeModule
-import Primitives
 
 /// Requests and replies to one node that are too long for a frame. They leave in parts, only as fast as the link takes
 /// them, so that short ones go in between.

@@ -1,7 +1,6 @@
 import Consensus
 import NodeProtocol
 import Primitives
-import RESP
 import ShardState
 
 /// What the shell must do, and what is collected for other loops and nodes until the turn ends: one frame for each.

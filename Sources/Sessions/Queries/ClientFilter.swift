@@ -1,4 +1,3 @@
-import Commands
 import Primitives
 
 /// Which of a node's clients `CLIENT LIST` and `CLIENT KILL` select; all conditions must hold.

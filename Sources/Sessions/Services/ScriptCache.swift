@@ -1,6 +1,5 @@
 import Commands
 import Keyspace
-import NodeProtocol
 import Primitives
 import RESP
 import ShardState

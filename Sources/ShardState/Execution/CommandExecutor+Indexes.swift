@@ -1,5 +1,4 @@
 import Commands
-import Keyspace
 import Primitives
 import RESP
 

@@ -1,6 +1,5 @@
 import Keyspace
 import Primitives
-import RESP
 import Topology
 
 /// The kind of a command in an entry. Written to the log: each has a bit that tells the first release what to do with it.

@@ -1,6 +1,5 @@
 import Commands
 import Keyspace
-import Primitives
 
 /// What a script that runs in the ``QueueReserve`` has done to queues. One script may enqueue or fetch, so it is judged by its effect.
 ///

@@ -1,4 +1,3 @@
-import Commands
 import DequeModule
 import Primitives
 

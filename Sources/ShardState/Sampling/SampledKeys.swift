@@ -1,6 +1,5 @@
 import Commands
 import Lua
-import Primitives
 import RESP
 import Telemetry
 

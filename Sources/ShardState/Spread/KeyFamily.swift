@@ -1,5 +1,4 @@
 import Keyspace
-import Primitives
 
 /// A work queue writes to its dead letters without a request. So dead letters are never lent without their stream, and both move together.
 package enum KeyFamily {

@@ -1,8 +1,6 @@
 import Commands
 import Keyspace
-import Primitives
 import RESP
-import Topology
 
 /// One undo log for a whole transaction, whose script may come upon keys that the shard lacks.
 package struct TransactionUndo {

@@ -1,4 +1,3 @@
-import Primitives
 import Workloads
 
 /// What a mixed seed does before and after its faults.

@@ -1,5 +1,4 @@
 import Primitives
-import RESP
 import Workloads
 
 extension Drills {

@@ -1,5 +1,4 @@
 import Primitives
-import RESP
 
 /// The leader of a sleeping shard hangs and is cut off. The followers must elect another one although no client asks them, and the old
 /// leader must not serve a read when it runs again.

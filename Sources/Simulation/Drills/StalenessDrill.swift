@@ -1,5 +1,4 @@
 import Primitives
-import RESP
 import Workloads
 
 /// Clients that allow stale reads watch a counter, while their node is cut off or applies late.

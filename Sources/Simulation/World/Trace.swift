@@ -1,4 +1,3 @@
-import Primitives
 import Workloads
 
 /// What happened, in order: a hash over all of it, and the last lines of it to show.

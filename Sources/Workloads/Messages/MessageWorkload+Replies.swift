@@ -1,5 +1,3 @@
-import Primitives
-
 /// What the clients make of what they receive.
 extension MessageWorkload {
     func take(_ reply: Reply, _ client: MessageClient) {

@@ -1,5 +1,3 @@
-import Primitives
-
 /// Steps that run atomically: as one command, one script, or a transaction that may end with a script.
 struct MixedRequest {
     enum Step {
