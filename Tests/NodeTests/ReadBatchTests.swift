@@ -41,13 +41,38 @@ import Topology
         }
     }
 
-    @Test(arguments: [1, 43, 4 * ReadBatch.countLimit + 1])
+    @Test(arguments: [2, 43, 4 * ReadBatch.countLimit + 1])
     func followersServePipelines(depth: Int) {
         rig.link()
         read(Array(repeating: get, count: depth)) { String(repeating: $0, count: depth) }
         let served = rig.counters(1).followerReads + rig.counters(2).followerReads
         expect(served > 0)
         expect(rig.counters(3).delegatedReads, equals: served)
+    }
+
+    @Test func singleReadsAreForwarded() {
+        rig.link()
+        read([get]) { $0 }
+        expect(rig.counters(1).readIndexRequests + rig.counters(2).readIndexRequests, equals: 0)
+        expect(rig.counters(3).delegatedReads, equals: 0)
+    }
+
+    @Test(arguments: [1, 2])
+    func onlyPipelinesOfSpreadKeysAreBatched(depth: Int) throws {
+        rig.link()
+        rig.lead(1, group: 2)
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(SpreadRules.parameter, "2 0 =cache:")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 1000)
+        let term = try require(rig.inspect(1, group: 2)).term
+        rig.tell(
+            3,
+            .leaderHints([LeaderHint(group: GroupID(2), term: term, leader: ClusterRig.nodeID(1))]))
+        let reads = Array(repeating: ["GET", "cache:{a}"], count: depth)
+        read(reads) { _ in String(repeating: "$-1\r\n", count: depth) }
+        expect(rig.counters(3).pooledReads > 0, equals: depth > 1)
     }
 
     @Test func followersServeReadsOfSeveralKeys() {
@@ -66,28 +91,28 @@ import Topology
 
     @Test func silentFollowersCostNoReply() {
         rig.link()
-        read([get]) { $0 }
+        read([get, get]) { $0 + $0 }
         let before = rig.counters(3).delegatedReads
         rig.deliversBulk = { from, to in from != 3 || to == 0 }
-        read([get]) { $0 }
+        read([get, get]) { $0 + $0 }
         expect(rig.counters(3).delegatedReads, equals: before)
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 2000)
-        read([get], rounds: 60) { $0 }
+        read([get, get], rounds: 60) { $0 + $0 }
         expect(rig.counters(3).delegatedReads > before)
     }
 
     @Test(arguments: [false, true])
     func aWaitingBatchIsServedUnlessItsSenderHasRestarted(restarts: Bool) throws {
         rig.link()
-        read([get]) { $0 }
+        read([get, get]) { $0 + $0 }
         var held: [RaftMessage] = []
         rig.delivers = { _, _, message in
             guard case .readIndexResponse = message.body else { return true }
             held.append(message)
             return false
         }
-        for _ in 0..<10 where held.isEmpty { _ = rig.run([get], on: readers[0]) }
+        for _ in 0..<10 where held.isEmpty { _ = rig.run([get, get], on: readers[0]) }
         let response = try require(held.first)
         if restarts {
             rig.crash(3)
@@ -99,12 +124,12 @@ import Topology
         let before = rig.counters(1).followerReads + rig.counters(2).followerReads
         rig.deliver(response)
         let served = rig.counters(1).followerReads + rig.counters(2).followerReads - before
-        expect(served, equals: restarts ? 0 : 1)
+        expect(served, equals: restarts ? 0 : 2)
     }
 
     @Test func olderFollowersGetNoBatch() {
         rig.link(featureVersion: FeatureVersion.followerBatches - 1)
-        read([get]) { $0 }
+        read([get, get]) { $0 + $0 }
         expect(rig.counters(1).readIndexRequests + rig.counters(2).readIndexRequests, equals: 0)
         expect(rig.counters(3).delegatedReads, equals: 0)
     }

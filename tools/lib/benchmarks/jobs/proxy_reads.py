@@ -16,8 +16,8 @@ from .thread_scaling import loop_times
 ROW = "proxy-reads"
 ROWS = (ROW,)
 DATABASES = {"spread keys": 0, "a whole database": 1}
-# Requests for each of --seconds, by pipeline depth.
-RATES = {1: 60_000, 16: 600_000}
+# Requests for each of --seconds, by pipeline depth. Single reads are not batched.
+RATES = {16: 600_000}
 PROXIES = {"batches": [], "forwarding": ["raft.follower-reads=false"]}
 
 
