@@ -34,11 +34,13 @@ package struct ImportSummary: Equatable, Sendable {
     package fileprivate(set) var leftOut: [KeyGroup] = []
     package fileprivate(set) var libraries: [[UInt8]] = []
     /// Modules that have saved data which belongs to no key.
-    package fileprivate(set) var modules: [String] = []
+    package internal(set) var modules: [String] = []
     /// Whether the file is the base of an AOF, whose later writes are in other files.
     package fileprivate(set) var isAOFBase = false
     /// How many keys the source exempts from eviction.
-    package fileprivate(set) var exemptCount = 0
+    package internal(set) var exemptCount = 0
+    /// What the replay of an AOF has left out.
+    package internal(set) var notes: [String] = []
 
     package var keyCount: Int { rows.reduce(0) { $0 + $1.keyCount } }
 
@@ -103,6 +105,12 @@ final class ImportedFile {
     private var chunkByteCount = 1 << 20
     /// Larger values are split into several records, as in a snapshot. A record must fit into one write.
     var recordByteLimit = 16 << 10
+    /// Whether the commands of an AOF may follow.
+    var isPreamble = false
+    /// Where the last reading has ended.
+    private(set) var endOffset = 0
+    /// What the file lacks of the AOF that it was made from. Each summary includes it.
+    var omissions = ImportSummary()
 
     init(named name: String, _ file: consuming File, byteCount: Int) {
         self.name = name
@@ -121,7 +129,6 @@ final class ImportedFile {
     init(_ path: String, chunkByteCount: Int = 1 << 20, spoolingIn directory: String = "/var/tmp")
         throws(BackupFailure)
     {
-        try AppendOnlyFiles.check(path)
         // A named pipe would wait for its writer.
         var file = try onDisk { () throws(SystemError) in try File(path, O_RDONLY | O_NONBLOCK) }
         let beginning: [UInt8]
@@ -174,10 +181,11 @@ final class ImportedFile {
         zero: DatabaseID, now: Int64, _ batching: RDBFile.Batching, visitBatch: BatchVisitor?,
         _ visit: (ImportedKey, Int) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> ImportSummary {
-        var summary = ImportSummary()
+        var summary = omissions
         var reader = try reading { () throws(RDBFile.Failure) in
             try RDBFile(chunkByteCount: chunkByteCount, batching: batching, source: bytes)
         }
+        reader.isPreamble = isPreamble
         let secret = UInt64.random(in: 0...UInt64.max)
         while true {
             var keyspace = Keyspace(hashSecret: secret, isWhole: true)
@@ -186,7 +194,9 @@ final class ImportedFile {
             }
             let percent = reader.offset * 100 / max(byteCount, reader.offset)
             switch item {
-            case nil: return summary
+            case nil:
+                endOffset = reader.offset
+                return summary
             case .aofBase: summary.isAOFBase = true
             case .evictionExemption: summary.exemptCount += 1
             case .library(let text): summary.libraries.append(text)

@@ -2,9 +2,9 @@ import Glibc
 import Keyspace
 import Primitives
 
-/// Imports a file of Redis: checks all of it, writes its keys as a restore does, and compares what the cluster then holds
-/// (docs/decisions/0050).
-package struct Importer {
+/// Imports a file of Redis: checks all of it, writes its keys as a restore does, and compares what the cluster then holds.
+/// An AOF is first replayed into a temporary RDB file.
+package final class Importer {
     package enum Progress: Equatable, Sendable {
         case receiving(byteCount: Int)
         case checking(percent: Int)
@@ -33,22 +33,29 @@ package struct Importer {
     private let path: String
     private let isSharded: Bool
     private let report: (Progress) -> Void
+    private let aof: AppendOnlyFiles?
+    private var opened: ImportedFile?
 
     /// - Parameters:
     ///   - path: The file.
+    ///   - aof: The files of `path`, if it is known to be an AOF.
     ///   - isSharded: Whether database 0 goes to the sharded keyspace; else to what the plain listener has as database 0.
     ///   - report: Called for each key or batch.
-    package init(_ path: String, isSharded: Bool, report: @escaping (Progress) -> Void) {
+    package init(
+        _ path: String, aof: AppendOnlyFiles? = nil, isSharded: Bool,
+        report: @escaping (Progress) -> Void
+    ) {
         self.path = path
+        self.aof = aof
         self.isSharded = isSharded
         self.report = report
     }
 
     /// Checks the file without a cluster.
     package func check(temporaryDirectory: String) throws(BackupFailure) -> ImportSummary {
-        try ImportedFile(path, spoolingIn: temporaryDirectory).check(
+        try open(spoolingIn: temporaryDirectory).check(
             zero: isSharded ? .sharded : .whole(0), now: Int64(time(nil)) * 1000
-        ) { report(.checking(percent: $0)) }
+        ) { self.report(.checking(percent: $0)) }
     }
 
     /// Imports the file.
@@ -56,7 +63,7 @@ package struct Importer {
     /// - Parameters:
     ///   - access: The cluster.
     ///   - replacesKeys: Whether it may have keys. Those that the file has too are replaced.
-    ///   - temporaryDirectory: For a compressed file, and for the verification.
+    ///   - temporaryDirectory: For a compressed file or an AOF, and for the verification.
     ///   - willBegin: Is told what the file holds before anything is written.
     /// - Returns: What came of it.
     /// - Throws: ``BackupFailure``; its text says if keys were written.
@@ -64,7 +71,7 @@ package struct Importer {
         to access: ClusterAccess, replacesKeys: Bool, temporaryDirectory: String,
         willBegin: (ImportSummary) -> Void
     ) throws(BackupFailure) -> Outcome {
-        let file = try ImportedFile(path, spoolingIn: temporaryDirectory)
+        let file = try open(spoolingIn: temporaryDirectory)
         let caller = try ClusterCaller(access)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
@@ -76,7 +83,7 @@ package struct Importer {
                 "the cluster has \(keysText(keyCount)) already, in its numbered databases or the sharded keyspace: "
                     + "--replace overwrites keys that are also in the file and keeps the others")
         }
-        let summary = try file.check(zero: zero, now: now) { report(.checking(percent: $0)) }
+        let summary = try file.check(zero: zero, now: now) { self.report(.checking(percent: $0)) }
         if summary.rows.hasCollections {
             try caller.checkCollections(else: "nothing was imported: the file")
         }
@@ -101,7 +108,7 @@ package struct Importer {
                 batch, percent throws(BackupFailure) in
                 try writer.write(batch.records, to: batch.database)
                 verifier.expect(batch)
-                report(.writing(percent: percent, keyCount: writer.progress.keyCount))
+                self.report(.writing(percent: percent, keyCount: writer.progress.keyCount))
             } _: { key, percent throws(BackupFailure) in
                 for piece in key.pieces { try writer.write(piece, to: key.database) }
                 verifier.expect(key)
@@ -129,6 +136,19 @@ package struct Importer {
         }
         outcome.differing.raiseCount(to: verdict.differingCount)
         return outcome
+    }
+
+    private func open(spoolingIn directory: String) throws(BackupFailure) -> ImportedFile {
+        if let opened { return opened }
+        let parts = if let aof { aof } else { try AppendOnlyFiles.named(path) }
+        let file =
+            if let parts {
+                try parts.replay(named: path, spoolingIn: directory)
+            } else {
+                try ImportedFile(path, spoolingIn: directory)
+            }
+        opened = file
+        return file
     }
 
     private func verify(_ caller: ClusterCaller, _ verifier: inout ImportVerifier)

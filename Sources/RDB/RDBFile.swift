@@ -89,7 +89,9 @@ package struct RDBFile {
     private var templates = RDBHashTemplates()
     /// The part of the file that is here, where that begins, and the checksum of all before it.
     private var window: (bytes: [UInt8], offset: Int, checksum: UInt64)
-    /// Where the next record begins.
+    /// Whether the commands of an AOF may follow the end.
+    package var isPreamble = false
+    /// Where the next record begins; after the last one, where the checksum ends.
     package private(set) var offset = headerByteCount
     private var database: UInt64 = 0
     /// That of the next key.
@@ -272,7 +274,7 @@ package struct RDBFile {
     package static let tooLarge = "more than \(Keyspace.restoredByteLimit >> 20) MB"
 
     /// Checks what follows the end's opcode.
-    private func checkEnd() throws(Failure) {
+    private mutating func checkEnd() throws(Failure) {
         var rest = try source(64, offset + 1)
         if version >= Self.firstVersionWithChecksum {
             var reader = ByteReader(rest)
@@ -286,12 +288,14 @@ package struct RDBFile {
                 throw Failure("is damaged: its checksum is wrong")
             }
             rest.removeFirst(reader.offset)
+            offset += reader.offset
         }
+        offset += 1
         let isEndMark =
             rest.count == Self.endMarkByteCount && rest.allSatisfy("0123456789abcdef".utf8.contains)
-        guard rest.isEmpty || isEndMark else {
+        guard rest.isEmpty || isEndMark || isPreamble else {
             throw Failure(
-                "has more behind its end, as an AOF file has. Have the server SAVE an RDB file")
+                "has more behind its end, as an AOF file has. The name of an AOF must end in .aof")
         }
     }
 
@@ -304,7 +308,7 @@ package struct RDBFile {
             return ", but Valkey's compressed form. Save it with 'rdbcompression yes'"
         }
         if ["*", "#TS:", "file "].contains(where: { header.starts(with: $0.utf8) }) {
-            return ", but perhaps an AOF file. Have the server SAVE one"
+            return ", but perhaps a part of an AOF. Name its directory"
         }
         return ": it begins with neither REDIS nor VALKEY and a version"
     }

@@ -12,6 +12,16 @@ package enum RDBFormat: String, CaseIterable, Sendable {
     /// The consumer that gets pending entries which have none.
     package static let placeholderConsumer = "martlet-export"
 
+    /// The newest dialect that the server loads which wrote a file with this header; `nil` if there is none.
+    package init?(loadedByWriterOf header: [UInt8]) {
+        let loaded = Self.allCases.last {
+            header.starts(with: $0.header.utf8.prefix(5))
+                && !header.lexicographicallyPrecedes($0.header.utf8)
+        }
+        guard let loaded else { return nil }
+        self = loaded
+    }
+
     var header: String {
         switch self {
         case .redis70: "REDIS0010"

@@ -78,7 +78,7 @@ struct ExportCommand: ParsableCommand {
         } else if !options.quiet {
             Console.error("standard output: \(text(of: summary))")
         }
-        warn(of: summary)
+        Self.warn(of: summary, in: try Self.format(named: format))
         guard summary.losses.isEmpty || allowLoss else {
             throw CommandFailure(
                 .badData,
@@ -99,10 +99,15 @@ struct ExportCommand: ParsableCommand {
         return .backup(path: backup)
     }
 
-    private func conversion() throws -> Exporter.Options {
-        guard let chosen = RDBFormat(rawValue: format) else {
-            throw CommandFailure(.usage, "--format \(format): expected one of \(Self.formats)")
+    static func format(named name: String) throws -> RDBFormat {
+        guard let format = RDBFormat(rawValue: name) else {
+            throw CommandFailure(.usage, "--format \(name): expected one of \(formats)")
         }
+        return format
+    }
+
+    private func conversion() throws -> Exporter.Options {
+        let chosen = try Self.format(named: format)
         guard 0..<Int(Int32.max) ~= shardedDb else {
             throw CommandFailure(.usage, "--sharded-db \(shardedDb): expected a database number")
         }
@@ -132,7 +137,7 @@ struct ExportCommand: ParsableCommand {
         return lines.joined(separator: "\n")
     }
 
-    private func warn(of summary: ExportSummary) {
+    static func warn(of summary: ExportSummary, in format: RDBFormat) {
         func note(_ text: String) {
             Console.error("martlet: not exported: \(text.escapedForTerminal)")
         }
@@ -147,7 +152,7 @@ struct ExportCommand: ParsableCommand {
                 "\(counted(summary.scriptCount, "cached script")), which clients reload on NOSCRIPT"
             )
         }
-        if format == RDBFormat.redis70.rawValue,
+        if format == .redis70,
             summary.rows.contains(where: { $0.type == "stream" })
         {
             note("the 'inactive' times of stream consumers, which other formats keep")

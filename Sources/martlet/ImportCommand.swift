@@ -9,7 +9,7 @@ import Primitives
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Import a Redis or Valkey RDB file, or migrate from a live server.",
+        abstract: "Import a Redis or Valkey RDB file or AOF, or migrate from a live server.",
         discussion: """
             A file is validated, its keys and functions are written, and each key is then verified. Unsupported \
             keys are reported and skipped.
@@ -24,7 +24,7 @@ struct ImportCommand: ParsableCommand {
 
     @Argument(
         help: ArgumentHelp(
-            "An RDB file, or redis://[user:password@]host:port; rediss:// for TLS. valkey:// and valkeys:// are synonyms.",
+            "An RDB file, an AOF or its directory, or redis://[user:password@]host:port; rediss:// for TLS. valkey:// and valkeys:// are synonyms.",
             valueName: "file-or-server"), completion: .file())
     var file: String
 

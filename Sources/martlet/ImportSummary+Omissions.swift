@@ -19,8 +19,8 @@ extension ImportSummary {
         }
         if isAOFBase {
             texts.append(
-                "\(name) is the base file of an AOF, and lacks all writes since the last rewrite. "
-                    + AppendOnlyFiles.advice)
+                "\(name) is the base file of an AOF, and lacks all writes since the last rewrite. Import its directory instead"
+            )
         }
         if exemptCount > 0 {
             texts.append(
@@ -28,6 +28,6 @@ extension ImportSummary {
                     + "Martlet has no such flag: keep them in a database with the policy noeviction"
             )
         }
-        return texts
+        return texts + notes
     }
 }

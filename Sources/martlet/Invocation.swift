@@ -6,7 +6,7 @@ struct Invocation: Sendable {
     private(set) var arguments: [String]
     /// Each Redis flag without its dashes, followed by its values.
     private(set) var redisFlags: [[String]] = []
-    /// Whether the program or its first argument has the name of Redis's server.
+    /// Whether the program or its first argument has the name of Redis's server, or the command is `hand-back`.
     private(set) var isRedisServer = false
 
     /// `words` starts with the program's name.
@@ -14,14 +14,17 @@ struct Invocation: Sendable {
         var rest = words.dropFirst()
         arguments = Array(rest)
         let first = rest.first ?? ""
+        var subcommand = "serve"
         if Self.namesServer(words.first ?? "") {
             isRedisServer = true
+        } else if first == "hand-back" {
+            (subcommand, isRedisServer) = (rest.removeFirst(), true)
         } else if first == "serve" || Self.namesServer(first) {
             isRedisServer = rest.removeFirst() != "serve"
         } else if !Self.impliesServe(first) {
             return
         }
-        arguments = ["serve"]
+        arguments = [subcommand]
         if let path = rest.first, isRedisServer || path.hasSuffix(".conf"),
             path == "-" || !path.hasPrefix("-")
         {

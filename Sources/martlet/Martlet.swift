@@ -20,6 +20,7 @@ struct Martlet: ParsableCommand {
             PointInTimeCommand.self,
             ImportCommand.self,
             ExportCommand.self,
+            HandBackCommand.self,
             HealthCommand.self,
             BenchCommand.self,
             Testkit.Simulate.self,
@@ -33,6 +34,7 @@ struct Martlet: ParsableCommand {
             if Testkit.handles(invocation.arguments) { try Testkit.run(invocation.arguments) }
             var command = try parseAsRoot(invocation.arguments)
             if let serve = command as? ServeCommand { return try serve.run(invocation) }
+            if let handBack = command as? HandBackCommand { return try handBack.run(invocation) }
             try command.run()
         }
     }

@@ -1,18 +1,14 @@
-import Admin
 import Backup
-import Client
 import CommandLineSupport
 import EventLoop
 import Glibc
 import NodeProtocol
 import Primitives
-import Runtime
 import Settings
-import Telemetry
 import Topology
 
 /// The files that Redis has left in a node's directory. A new node imports them or refuses to start, and an existing node refuses
-/// to start if Redis has written them since. Only a save changes one.
+/// to start if Redis has written them since. A save replaces the RDB file, and an import fences the AOF's manifest.
 ///
 /// The import runs in a first start of the node, on private ports. A marker file exists from before that start until all keys are verified,
 /// so that clients never see a partial import.
@@ -21,11 +17,16 @@ struct RedisData {
     let origin: RDBOrigin?
     private let settings: NodeSettings
     private let known: KnownRedisFiles
-    private let files: [RedisFile]
-    private var rdbToImport: String?
+    private let rdbs: [String]
+    private let aofs: [String]
+    private var source: RedisSource?
     private var ignored: [String] = []
 
     private var markerPath: String { settings.dataDirectory + "/import-incomplete" }
+
+    private var files: [RedisFile] {
+        rdbs.compactMap(RedisFile.init(rdb:)) + aofs.map(RedisFile.init(aof:))
+    }
 
     /// Only reads. Throws if the node would start without data that Redis had.
     init(_ configuration: ServeConfiguration, bootstrapsAlone: Bool) throws(CommandFailure) {
@@ -38,46 +39,66 @@ struct RedisData {
             configuration.redisDirectories.flatMap { directory in names.map { directory + "/" + $0 }
             }.filter(Self.hasContents)
         }
-        let (rdbs, aofs) = (find([configuration.redis.rdbName]), find(configuration.redis.aofNames))
+        let redis = configuration.redis
+        rdbs = find([redis.rdbName])
+        aofs = find([redis.aofDirectoryName, redis.aofName])
         known = KnownRedisFiles(dataDirectory: settings.dataDirectory)
-        files = rdbs.compactMap(RedisFile.init(rdb:)) + aofs.map(RedisFile.init(aof:))
+        guard !HandBack.isIncomplete(in: settings.dataDirectory) else {
+            throw CommandFailure(
+                .badData,
+                "a hand-back of \(settings.dataDirectory) was interrupted. Run 'martlet hand-back' again to finish it"
+            )
+        }
         let isIncomplete = Self.hasContents(markerPath)
         guard isIncomplete || Self.isNewNode(in: settings.dataDirectory) else {
-            let unknown = files.filter { !known.contains($0) }.map(\.path)
-            guard unknown.isEmpty else {
-                throw conflict(with: unknown, hasAOF: unknown.contains(where: aofs.contains))
+            func manifest(_ path: String) -> AOFManifest? {
+                aofs.contains(path)
+                    ? (try? AppendOnlyFiles(path, name: redis.aofName))?.manifest : nil
             }
+            // A hand-back that was interrupted early leaves an AOF with the node's own data.
+            let unknown = files.filter {
+                !known.contains($0) && manifest($0.path)?.isUnused != true
+            }
+            guard unknown.isEmpty else { throw conflict(with: unknown.map(\.path)) }
             let isForeign = origin?.isForeign ?? true
-            ignored = rdbs.filter { isForeign || !RDBSaver.hasSaved($0) } + aofs
+            let unfenced = aofs.filter { manifest($0)?.isFenced != true }
+            // Redis keeps an RDB file beside the AOF that was imported.
+            let isSuperseded = unfenced.count < aofs.count
+            ignored = rdbs.filter { RDBSaver.hasSaved($0) ? isForeign : !isSuperseded } + unfenced
             return
         }
-        if let aof = aofs.first {
+        let source = try RedisSource(rdbs: rdbs, aofs: aofs, redis, isRetry: isIncomplete)
+        if isIncomplete, (try? FileSystem.read(markerPath)) != source?.version {
             throw CommandFailure(
                 .badData,
-                "\(aof) is a Redis AOF, which Martlet can't load. Start Redis on it, run 'redis-cli SHUTDOWN SAVE', and rename "
-                    + "\(aof). The next start imports \(configuration.redis.rdbName)")
-        }
-        if isIncomplete, (try? FileSystem.read(markerPath)) != rdbs.first.map(Self.marker(for:)) {
-            throw CommandFailure(
-                .badData,
-                "\(settings.dataDirectory) holds the incomplete import of an RDB file that has since been changed or removed. "
+                "\(settings.dataDirectory) holds the incomplete import of an RDB file or AOF that has since been changed or removed. "
                     + "Put the file back, or use a new data directory")
         }
-        guard let rdb = rdbs.first else { return }
+        guard let source else { return }
         guard bootstrapsAlone, settings.cluster.seeds.isEmpty,
             settings.literals["cluster.bootstrap"] == nil
         else {
             // A replacement node finds its predecessor's file, and gets newer data from the cluster.
-            if !isIncomplete, rdbs.allSatisfy(RDBSaver.hasSaved) {
+            if !isIncomplete, aofs.isEmpty, rdbs.allSatisfy(RDBSaver.hasSaved) {
                 ignored = rdbs
                 return
             }
             throw CommandFailure(
                 .badData,
-                "\(rdb) holds Redis data, which only a standalone node imports at startup. Move it elsewhere, start the cluster, "
+                "\(source.path) holds Redis data, which only a standalone node imports at startup. Move it elsewhere, start the cluster, "
                     + "and run 'martlet import' on it")
         }
-        (rdbToImport, ignored) = (rdb, Array(rdbs.dropFirst()))
+        (self.source, ignored) = (source, Array(rdbs.dropFirst()))
+    }
+
+    /// The RDB files and AOFs that a hand-back replaces.
+    func formerFiles() throws(CommandFailure) -> [String] {
+        guard source == nil else {
+            throw CommandFailure(
+                .badData,
+                "its import is incomplete, so Redis's own files still have the newest data")
+        }
+        return rdbs + aofs
     }
 
     func load(log: @escaping CredentialWatch.Log) throws(CommandFailure) {
@@ -89,33 +110,44 @@ struct RedisData {
                     + (savedLocation == nil ? ". SAVE and BGSAVE don't update this file" : "")
             )
         }
-        guard let path = rdbToImport else {
+        guard let source else {
             // After a failure, the next start goes by times. The node reports an unusable directory itself.
             if savedLocation != nil || !files.isEmpty { try? known.replace(with: files) }
             return
         }
-        log(.info, "importing \(path)")
+        log(.info, "importing \(source.path)")
         do {
-            let importer = Importer(path, isSharded: false) { _ in }
-            if let group = try importer.check(temporaryDirectory: spoolDirectory).leftOut.first {
-                throw CommandFailure(
-                    .badData,
-                    "\(group.count) keys would be lost, since \(group.reason). To load the others, move the file elsewhere, "
-                        + "start the node, and run 'martlet import' on it")
+            try takeOver(source, log: log)
+        } catch {
+            throw CommandFailure(error, prefix: "\(source.path) can't be imported")
+        }
+    }
+
+    private func takeOver(_ source: RedisSource, log: @escaping CredentialWatch.Log) throws {
+        let (path, version, directory) = (source.path, source.version, settings.dataDirectory)
+        let importer = Importer(path, aof: source.aof, isSharded: false) { _ in }
+        // The result of a replay may be too large for a container's temporary directory.
+        if source.aof != nil { try FileSystem.makeDirectory(directory) }
+        let spool = source.aof == nil ? spoolDirectory : directory
+        if let group = try importer.check(temporaryDirectory: spool).leftOut.first {
+            throw CommandFailure(
+                .badData,
+                "\(group.count) keys would be lost, since \(group.reason). To load the others, move the file elsewhere, "
+                    + "start the node, and run 'martlet import' on it")
+        }
+        try FileSystem.makeDirectory(directory)
+        let (outcome, reports) = try PrivateNode.locking(directory) {
+            guard Self.hasContents(markerPath) || Self.isNewNode(in: directory) else {
+                throw CommandFailure(.directory, "another process is using \(directory)")
             }
-            try FileSystem.makeDirectory(settings.dataDirectory)
-            // The node's own lock covers neither the marker's creation nor its removal.
-            let lock = unsafe open(settings.dataDirectory, O_RDONLY | O_CLOEXEC)
-            guard lock >= 0 else { throw SystemError.last("open \(settings.dataDirectory)") }
-            defer { close(lock) }
-            guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK,
-                Self.hasContents(markerPath) || Self.isNewNode(in: settings.dataDirectory)
-            else {
-                throw CommandFailure(
-                    .directory, "another process is using \(settings.dataDirectory)")
+            try checkIsUnchanged(source, since: version)
+            try FileSystem.replace(markerPath, with: version)
+            let (outcome, reports) = try PrivateNode.run(settings, log: log) { node in
+                let outcome = try importer.run(
+                    to: node.access, replacesKeys: true, temporaryDirectory: directory
+                ) { _ in }
+                return (outcome, try node.reports())
             }
-            try FileSystem.replace(markerPath, with: Self.marker(for: path))
-            let (outcome, reports) = try run(importer, log: log)
             if let refusal = outcome.refusedLibraries.first {
                 throw CommandFailure(.badData, "the library \(refusal)")
             }
@@ -123,97 +155,61 @@ struct RedisData {
                 throw CommandFailure(
                     .badData, "\(outcome.differing.count) keys differ from the file")
             }
+            try checkIsUnchanged(source, since: version)
+            if let manifest = source.manifest { fence(manifest, log: log) }
             try known.replace(with: files)
             // If the marker came back after a power loss, a second import would overwrite newer writes.
             try FileSystem.replace(markerPath, with: [])
             try FileSystem.remove(markerPath)
-            let result = "imported and verified \(outcome.equalCount) keys from \(path)"
-            let omissions = outcome.summary.omissions(of: path)
-            let warnings = omissions + EvictionForecast.warnings(for: reports, under: settings)
-            guard warnings.isEmpty else {
-                for text in warnings { log(.warning, text) }
-                let reason =
-                    omissions.isEmpty
-                    ? "they may not all fit in memory" : "it holds more than was imported"
-                // It stays foreign, so that a save sets it aside instead of replacing it.
-                return log(.warning, "\(result). Keep the file: \(reason)")
-            }
-            origin?.recordAsOwn(path)
-            log(.info, "\(result), which is no longer needed")
+            return (outcome, reports)
+        }
+        let result = "imported and verified \(outcome.equalCount) keys from \(path)"
+        let omissions = outcome.summary.omissions(of: path)
+        let warnings = omissions + EvictionForecast.warnings(for: reports, under: settings)
+        guard warnings.isEmpty else {
+            for text in warnings { log(.warning, text) }
+            let reason =
+                omissions.isEmpty
+                ? "they may not all fit in memory" : "it holds more than was imported"
+            // It stays foreign, so that a save sets it aside instead of replacing it.
+            return log(.warning, "\(result). Keep the file: \(reason)")
+        }
+        guard source.aof == nil else { return log(.info, result) }
+        origin?.recordAsOwn(path)
+        log(.info, "\(result), which is no longer needed")
+    }
+
+    private func checkIsUnchanged(_ source: RedisSource, since version: [UInt8]) throws {
+        guard source.version != version else { return }
+        throw CommandFailure(.badData, "it has changed during the import. Stop Redis first")
+    }
+
+    private func fence(_ manifest: AOFManifest, log: CredentialWatch.Log) {
+        do throws(BackupFailure) {
+            try manifest.addFence()
+            log(
+                .info,
+                "added a line to \(manifest.path), so that Redis refuses this AOF instead of serving stale data. "
+                    + "To return to Redis, run 'martlet hand-back'")
         } catch {
-            let failure = error as? any ExitFailure
-            throw CommandFailure(
-                failure?.status ?? (error as? StartError).map(ProcessStatus.init) ?? .directory,
-                "\(path) can't be imported: \(failure?.description ?? "\(error)")")
+            log(
+                .warning,
+                "Redis would serve stale data from \(manifest.path), which can't be fenced: \(error). "
+                    + "To return to Redis, run 'martlet hand-back'")
         }
     }
 
     /// Either side may have acknowledged writes that the other lacks, so only the operator can choose.
-    private func conflict(with paths: [String], hasAOF: Bool) -> CommandFailure {
+    private func conflict(with paths: [String]) -> CommandFailure {
         let names = paths.joined(separator: " and ")
         return CommandFailure(
             .badData,
             """
             \(names): this Redis data is new or has changed since the node last started, and \(settings.dataDirectory) already \
             holds Martlet data. Each may have writes that the other lacks, so nothing was changed.
-                To serve Redis's data: \(hasAOF ? "start Redis, run 'redis-cli SHUTDOWN SAVE', and " : "")start Martlet on a new \
-            data directory that holds only the RDB file.
-                To serve Martlet's data: rename \(names). 'martlet import --replace' can then add the keys of an RDB file
+                To serve Redis's data: start Martlet on a new data directory that holds only Redis's files.
+                To serve Martlet's data: rename \(names). 'martlet import --replace' can then add Redis's keys
             """)
-    }
-
-    private func run(_ importer: Importer, log: @escaping CredentialWatch.Log) throws
-        -> (Importer.Outcome, [LoopReport])
-    {
-        // The defaults evict nothing, and sync every write.
-        var staging = NodeSettings.standard
-        staging.dataDirectory = settings.dataDirectory
-        staging.loopCount = settings.loopCount
-        staging.cluster = settings.cluster
-        staging.segmentByteCount = settings.segmentByteCount
-        staging.plainListen = nil
-        staging.clusterListen.port = 0
-        staging.peerListen.port = 0
-        staging.password = (0..<2).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }
-            .joined()
-        var configuration = NodeConfiguration(staging) { if $0 == .error { log($0, $1) } }
-        configuration.handlesSignals = false
-        let runtime = try NodeRuntime.start(configuration)
-        defer {
-            runtime.requestStop()
-            _ = runtime.run()
-        }
-        let access = ClusterAccess(
-            addresses: [runtime.listeners.cluster],
-            server: ServerAccess(password: staging.password), byteCountPerSecond: nil)
-        let tasks = try TaskThread()
-        try Self.awaitReadiness(of: runtime, on: tasks)
-        let outcome = try importer.run(
-            to: access, replacesKeys: true, temporaryDirectory: settings.dataDirectory
-        ) { _ in }
-        let reports = try waitFor {
-            try await RuntimeStatusSource.answer(on: tasks) {
-                (reply: @escaping @Sendable ([LoopReport]) -> Void) in runtime.metrics(reply)
-            }
-        }
-        return (outcome, reports)
-    }
-
-    private static func awaitReadiness(of runtime: NodeRuntime, on tasks: TaskThread) throws {
-        let deadline = ContinuousClock.now + .seconds(600)
-        while true {
-            let missing = try? waitFor {
-                try await RuntimeStatusSource.answer(on: tasks) {
-                    (reply: @escaping @Sendable ([String]) -> Void) in
-                    runtime.status { reply(StatusReport($0).missing) }
-                }
-            }
-            if missing == [] { return }
-            guard .now < deadline else {
-                throw CommandFailure(.unavailable, missing?.first ?? "the node doesn't answer")
-            }
-            usleep(20_000)
-        }
     }
 
     /// A node that has only waited for its cluster is still new.
@@ -222,12 +218,6 @@ struct RedisData {
         guard hasContents(path) else { return true }
         return (try? NodeIdentity(decoding: FileSystem.read(path), clusterName: nil))?.phase
             == .fresh
-    }
-
-    private static func marker(for path: String) -> [UInt8] {
-        var facts = stat()
-        _ = unsafe stat(path, &facts)
-        return Array("\(facts.st_size) bytes, modified at \(facts.st_mtim.tv_sec)\n".utf8)
     }
 
     /// An unreadable directory may have contents.

@@ -74,7 +74,7 @@ enum RedisDirectiveKind {
 
     private static let specialNames = words(
         """
-        aclfile appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
+        aclfile aof-load-truncated appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
         protected-mode requirepass save tls-port unixsocket unixsocketperm user
         """)
 

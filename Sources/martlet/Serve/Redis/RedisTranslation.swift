@@ -62,12 +62,10 @@ struct RedisTranslation: Sendable {
 
     var directory: String? { last["dir"]?.text }
     var rdbName: String { last["dbfilename"]?.text ?? "dump.rdb" }
-    var aofNames: [String] {
-        [
-            last["appenddirname"]?.text ?? "appendonlydir",
-            last["appendfilename"]?.text ?? "appendonly.aof",
-        ]
-    }
+    var aofDirectoryName: String { last["appenddirname"]?.text ?? "appendonlydir" }
+    var aofName: String { last["appendfilename"]?.text ?? "appendonly.aof" }
+    var usesAOF: Bool { last["appendonly"]?.text.lowercased() == "yes" }
+    var loadsTruncatedAOF: Bool { last["aof-load-truncated"]?.text.lowercased() != "no" }
 
     private mutating func translate(_ directive: RedisDirective) throws(SettingsError) -> Outcome {
         switch RedisDirectiveKind(directive.name) {
@@ -134,23 +132,25 @@ struct RedisTranslation: Sendable {
     private mutating func translatePersistence(_ directive: RedisDirective) throws(SettingsError)
         -> Outcome
     {
-        let wantsLog = last["appendonly"]?.text.lowercased() == "yes"
         let alwaysOn = Outcome.warning(
             "has no effect; every write is logged to disk and survives a restart")
         switch directive.name {
         case "appendonly": return try directive.isYes() ? .unnecessary : alwaysOn
         case "appendfsync":
             let isAlways = try directive.choice(of: ["always", "everysec", "no"]) == "always"
-            guard wantsLog || isAlways else { return .unnecessary }
+            guard usesAOF || isAlways else { return .unnecessary }
             set("durability", isAlways ? "sync" : "periodic", directive)
             return .applied
         case "save" where ["", "\"\""].contains(directive.text):
-            return wantsLog ? .unnecessary : alwaysOn
+            return usesAOF ? .unnecessary : alwaysOn
         case "save":
             return .warning(
                 "no RDB file is written on a schedule, only by SAVE and BGSAVE; every write is logged"
             )
-        case "dbfilename":
+        case "aof-load-truncated":
+            _ = try directive.isYes()
+            return .applied
+        case "dbfilename", "appenddirname", "appendfilename":
             let name = try directive.value()
             guard !name.utf8.contains(UInt8(ascii: "/")), !["", ".", ".."].contains(name) else {
                 throw directive.error(
