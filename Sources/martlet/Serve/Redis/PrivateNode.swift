@@ -62,7 +62,7 @@ struct PrivateNode {
     }
 
     func reports() throws -> [LoopReport] {
-        try waitFor { [runtime, tasks] in
+        try waitFor(on: tasks) { [runtime, tasks] in
             try await RuntimeStatusSource.answer(on: tasks) {
                 (reply: @escaping @Sendable ([LoopReport]) -> Void) in runtime.metrics(reply)
             }
@@ -72,7 +72,7 @@ struct PrivateNode {
     private func awaitReadiness() throws {
         let deadline = ContinuousClock.now + .seconds(600)
         while true {
-            let missing = try? waitFor { [runtime, tasks] in
+            let missing = try? waitFor(on: tasks) { [runtime, tasks] in
                 try await RuntimeStatusSource.answer(on: tasks) {
                     (reply: @escaping @Sendable ([String]) -> Void) in
                     runtime.status { reply(StatusReport($0).missing) }

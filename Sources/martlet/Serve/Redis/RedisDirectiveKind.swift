@@ -52,6 +52,7 @@ enum RedisDirectiveKind {
                 harmless: [])
         case "databases":
             .refused(alternative: "at most 16 databases", harmless: (1...16).map { "\($0)" })
+        case "aof-load-truncated": .special
         case "hold-level": .refused(alternative: "CONFIG SET hold-level", harmless: [])
         case "tls-mode": .refused(alternative: "tls.mode or tls-port", harmless: [])
         case "tls-auth-clients-user":
@@ -74,7 +75,7 @@ enum RedisDirectiveKind {
 
     private static let specialNames = words(
         """
-        aclfile aof-load-truncated appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
+        aclfile appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
         protected-mode requirepass save tls-port unixsocket unixsocketperm user
         """)
 
