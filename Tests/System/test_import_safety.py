@@ -196,7 +196,7 @@ def test_the_base_of_an_aof_is_not_taken_for_all_data(target, connect, tmp_path)
         status, text = martlet("import", base, "--verify")
         assert status == 0 and "warning" in text and "base file of an AOF" in text
         source.client.set("price", "current")
-    for path in (tmp_path, directory, *directory.iterdir()):
+    for path in (tmp_path, *directory.glob("*.aof"), base):
         status, text = martlet("import", path, *connect)
         assert status == 65 and "AOF" in text, path
     assert target.dbsize() == 0

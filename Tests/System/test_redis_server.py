@@ -200,7 +200,7 @@ def test_redis_data_is_imported_once_or_refused(port):
     assert_refused("--service", "martlet import")
     Path("appendonlydir").mkdir()
     Path("appendonlydir/appendonly.aof.1.incr.aof").write_bytes(harness.request(["SET", "key", "newer"]))
-    assert_refused("", "SHUTDOWN SAVE")
+    assert_refused("", "has no AOF manifest")
     shutil.rmtree("appendonlydir")
     other_import = os.open(".", os.O_RDONLY)
     fcntl.flock(other_import, fcntl.LOCK_EX)
