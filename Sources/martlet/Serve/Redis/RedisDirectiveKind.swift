@@ -52,6 +52,7 @@ enum RedisDirectiveKind {
                 harmless: [])
         case "databases":
             .refused(alternative: "at most 16 databases", harmless: (1...16).map { "\($0)" })
+        case "aof-load-truncated": .special
         case "hold-level": .refused(alternative: "CONFIG SET hold-level", harmless: [])
         case "tls-mode": .refused(alternative: "tls.mode or tls-port", harmless: [])
         case "tls-auth-clients-user":
