@@ -24,6 +24,9 @@ package final class DetachedConnection: @unchecked Sendable {
 
     deinit { if let descriptor { close(descriptor) } }
 
+    /// Leaves the socket for the system to close when the process ends.
+    package func keepOpenUntilExit() { descriptor = nil }
+
     /// Continues the connection, paused, on the calling thread's loop.
     package func attach(to loop: Loop) throws(SystemError) -> TCPConnection {
         guard let descriptor = descriptor.take() else { preconditionFailure("attached twice") }

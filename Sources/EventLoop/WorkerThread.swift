@@ -1,5 +1,6 @@
 import CLibuv
 import Glibc
+import Synchronization
 
 /// A thread of the operating system.
 ///
@@ -23,6 +24,9 @@ import Glibc
     /// processors than threads to run (sched(7)).
     private static let backgroundNiceness: Int32 = 10
 
+    /// From now on, background threads keep the normal priority.
+    package static func keepPriorities() { mayChangePriorities.store(false, ordering: .relaxed) }
+
     /// Starts a thread that runs `body` and ends.
     ///
     /// - Parameters:
@@ -42,7 +46,9 @@ import Glibc
                 guard let context = unsafe context else { return nil }
                 let body = unsafe Unmanaged<Body>.fromOpaque(context).takeRetainedValue()
                 unsafe martlet_name_thread(String(body.name.prefix(15)))
-                if body.isInBackground { martlet_lower_thread_priority(Self.backgroundNiceness) }
+                if body.isInBackground, mayChangePriorities.load(ordering: .relaxed) {
+                    martlet_lower_thread_priority(Self.backgroundNiceness)
+                }
                 body.run()
                 return nil
             }, box.toOpaque())
@@ -60,3 +66,5 @@ import Glibc
     /// Lets the thread end by itself. Nobody may join it then.
     package func detach() { pthread_detach(thread) }
 }
+
+private let mayChangePriorities = Atomic(true)

@@ -16,6 +16,7 @@ package struct UserTable: Sendable {
     package private(set) var entries = SortedMap<UserName, Entry>()
     /// What ``entries`` were made of.
     private var records = SortedMap<UserName, UserRecord>()
+    private var disabled = DisabledCommands()
     package let setting: PasswordDigest?
     private let isUnlocked: Bool
 
@@ -34,9 +35,13 @@ package struct UserTable: Sendable {
 
     package var hasRestrictions: Bool { entries.values.contains { $0.permissions != nil } }
 
-    /// - Returns: Whether the metadata's users are others than before.
-    package mutating func follow(_ users: SortedMap<UserName, UserRecord>) -> Bool {
-        guard users != records else { return false }
+    /// - Returns: Whether the metadata's users or disabled commands are others than before.
+    package mutating func follow(
+        _ users: SortedMap<UserName, UserRecord>, disabled: DisabledCommands = DisabledCommands()
+    ) -> Bool {
+        guard users != records || disabled != self.disabled else { return false }
+        // No entry can be reused then.
+        if disabled != self.disabled { (self.disabled, records) = (disabled, SortedMap()) }
         var made = SortedMap<UserName, Entry>()
         for (name, record) in users where !isUnlocked || name != .standard {
             made[name] =
@@ -55,7 +60,7 @@ package struct UserTable: Sendable {
     private func entry(of user: User, named name: UserName, createdEpoch: UInt64) -> Entry {
         Entry(
             user: user.resolved(setting: setting),
-            permissions: UserPermissions(of: user, named: name),
+            permissions: UserPermissions(of: user, named: name, disabled: disabled),
             createdEpoch: createdEpoch)
     }
 

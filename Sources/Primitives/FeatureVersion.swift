@@ -155,8 +155,12 @@ package enum FeatureVersion {
     package static let pausedLeases: UInt16 = 16
     /// Followers take read batches in the format of those for spread keys.
     package static let followerBatches: UInt16 = 16
+    /// `SHUTDOWN`, which scripts must not know earlier.
+    package static let shutdown: UInt16 = 16
+    /// All nodes refuse the commands that one of them disables with `rename-command`.
+    package static let disabledCommands: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
-    package static let newestCommand: UInt16 = 15
+    package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.
     package static let newest: UInt16 = 16
 }

@@ -1,6 +1,7 @@
+package import Commands
 package import Primitives
 
-/// The parameters and users that a node's Redis directives declare.
+/// The parameters, users and disabled commands that a node's Redis directives declare.
 package struct DeclaredMetadata: Sendable {
     /// Validated values, by canonical name.
     package var parameters = SortedMap<String, String>()
@@ -10,6 +11,7 @@ package struct DeclaredMetadata: Sendable {
     package var hasPassword = false
     /// The complete rules of each user.
     package var users = SortedMap<UserName, [[UInt8]]>()
+    package var disabledCommands = DisabledCommands()
 
     package init() {}
 }

@@ -46,6 +46,11 @@ final class Listeners {
             plain = try Self.open("plain", address, on: loop, fail) { accept($0, .plain, nil) }
         }
         var all = [peer, cluster, plain].compactMap { $0 }
+        if let port = plain?.boundAddress?.port {
+            all += try Self.openOtherHosts(of: configuration, port: port, on: loop, fail) {
+                accept($0, .plain, nil)
+            }
+        }
         if let address = configuration.settings.sentinelListen {
             let bound = try sentinel.start(
                 on: address, loop, names: configuration.settings.sentinel.masterNames)
@@ -86,6 +91,24 @@ final class Listeners {
         bound = BoundAddresses(
             peer: peerAddress, cluster: clusterAddress, plain: plain?.boundAddress,
             loopPorts: loopPorts)
+    }
+
+    private static func openOtherHosts(
+        of configuration: NodeConfiguration, port: UInt16, on loop: Loop,
+        _ fail: @escaping (SystemError) -> Void,
+        onSocket: @escaping (consuming AcceptedSocket) -> Void
+    ) throws(StartError) -> [TCPListener] {
+        var listeners: [TCPListener] = []
+        for (host, isOptional) in configuration.otherPlainHosts {
+            let address = Address(host: host, port: port)
+            do throws(StartError) {
+                listeners.append(try open("plain", address, on: loop, fail, onSocket: onSocket))
+            } catch {
+                guard isOptional, case .listenerRefused = error else { throw error }
+                configuration.log(.warning, "bind: skipped an optional address: \(error)")
+            }
+        }
+        return listeners
     }
 
     private static func loopPorts(behind port: UInt16, _ step: Int, count: Int) throws(StartError)

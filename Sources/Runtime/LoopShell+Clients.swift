@@ -184,6 +184,19 @@ extension LoopShell {
         clients[Int(id.index)] = nil
     }
 
+    /// Scripts start the next server as soon as `SHUTDOWN` returns, so its connection must outlast the ports and the directory's lock.
+    func shutDown(for id: ConnectionID?, now: Moment) {
+        context.state.end(.requested)
+        mailboxes[0].post(.drain)
+        guard let id else { return }
+        flush(id)
+        guard let client = client(id) else { return }
+        DetachedConnection(client.connection)?.keepOpenUntilExit()
+        dropClient(id)
+        needsEndOfTurn = true
+        core.clientClosed(id, now: now)
+    }
+
     func beginRDBTransfer(_ id: ConnectionID) {
         guard let client = client(id) else { return }
         guard !isDisconnecting, let request = core.beginExport(id) else {

@@ -421,6 +421,7 @@ final class LoopShell {
         case .dropClient(let id): dropClient(id)
         case .exportRDB(let id): beginRDBTransfer(id)
         case .saveRDB(let delay): rdbSave = RDBSave(on: self, delayMilliseconds: delay)
+        case .shutDown(let id): shutDown(for: id, now: now)
         case .pauseClient(let id): client(id)?.connection.pause()
         case .resumeClient(let id): resume(id)
         case .migrateClients: migrateClients(now: now)

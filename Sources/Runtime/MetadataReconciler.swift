@@ -24,6 +24,7 @@ struct MetadataReconciler {
         case defaultUser(password: [UInt8]?)
         /// See ``DeclaredUsersMarker``.
         case marker(isSet: Bool)
+        case disabledCommands(DisabledCommands)
     }
 
     private enum State: Equatable {
@@ -36,6 +37,7 @@ struct MetadataReconciler {
 
     private static let userPrefix = "user "
     private static let passwordEntry = "requirepass"
+    private static let disabledCommandsEntry = "rename-command"
 
     private let path: String
     private let entries: [String]
@@ -56,6 +58,7 @@ struct MetadataReconciler {
             Self.userPrefix + String(decoding: $0.bytes, as: UTF8.self)
         }
         if declared.hasPassword { entries.append(Self.passwordEntry) }
+        if !declared.disabledCommands.isEmpty { entries.append(Self.disabledCommandsEntry) }
         if entries.isEmpty, former.isEmpty { return nil }
         let removed = Set(former).subtracting(entries).sorted()
         if !Set(entries).isSubset(of: former) { try Self.write(entries + removed, to: path) }
@@ -75,6 +78,7 @@ struct MetadataReconciler {
             steps.append(settings.passwordBytes.map(Step.password) ?? .defaultUser(password: nil))
         }
         steps.append(.marker(isSet: !declared.users.isEmpty))
+        steps.append(.disabledCommands(declared.disabledCommands))
     }
 
     mutating func metadataCaughtUp() {
@@ -163,6 +167,10 @@ struct MetadataReconciler {
             return DeclaredUsersMarker.change(to: isSet, for: node, in: metadata).map {
                 .parameters([$0])
             }
+        case .disabledCommands(let commands):
+            return DisabledCommandsMarker.change(to: commands, for: node, in: metadata).map {
+                .parameters([$0])
+            }
         case .user(let kind):
             let request = UserRequest(kind: kind, setting: nil)
             let edits = try? request.edits(of: metadata)
@@ -174,6 +182,9 @@ struct MetadataReconciler {
     /// The feature version that `CONFIG SET` and `ACL SETUSER` require for the same change.
     private static func featureVersion(for request: MetadataRequest) -> UInt16 {
         guard case .parameters(let values) = request else { return FeatureVersion.users }
+        if values.contains(where: { DisabledCommandsMarker.isMarker($0.name) }) {
+            return FeatureVersion.disabledCommands
+        }
         let featureVersions = [
             ParameterTable.minReplicasKey: FeatureVersion.clusterWideControls,
             "script-work-limit": FeatureVersion.longCommands,

@@ -14,6 +14,8 @@ package struct NodeConfiguration: Sendable {
     package let sentinelAddress: Address?
     package let replicaAddress: Address?
 
+    /// Where the standalone port is open too. An optional address is skipped if the machine lacks it.
+    package var otherPlainHosts: [(host: String, isOptional: Bool)] = []
     /// Whether the node listens on the cluster port and the event loops' ports.
     package var opensClusterPort = true
     /// Whether those ports refuse all clients while any user needs no password.

@@ -3,7 +3,7 @@ import Primitives
 extension NodeSettings {
     /// Settings that contradict each other, though each value is allowed by itself.
     func contradictions(
-        isProxy: Bool, defaultUser: RedisSettings.DefaultUser?, origin: (String) -> SettingOrigin
+        isProxy: Bool, redis: RedisSettings, origin: (String) -> SettingOrigin
     ) -> [SettingProblem] {
         var problems: [SettingProblem] = []
         func refuse(_ key: String, place: String, found: String, expected: String) {
@@ -25,14 +25,20 @@ extension NodeSettings {
         }
         checkCluster(refuse)
         checkListeners(refuse)
-        if case .open(let location) = defaultUser, password != nil {
+        if case .open(let location) = redis.defaultUser, password != nil {
             problems.append(
                 SettingProblem(
                     location: location,
                     found: "nopass for the default user, which would disable its password",
                     expected: "either nopass or a password"))
         }
-        if defaultUser != .protected || unlocksDefaultUser { checkOpenAccess(refuse) }
+        if redis.defaultUser != .protected || unlocksDefaultUser {
+            var otherHosts: [String] = []
+            if case .directive = origin("listen.plain") {
+                otherHosts = redis.otherHosts.map(\.host)
+            }
+            checkOpenAccess(otherPlainHosts: otherHosts, refuse)
+        }
         checkTiming(refuse)
         checkTLS(refuse)
         return problems
@@ -116,10 +122,16 @@ extension NodeSettings {
     }
 
     /// Reports only the first open port: one choice settles all of them.
-    private func checkOpenAccess(_ refuse: Refusal) {
-        for (name, address) in [
+    private func checkOpenAccess(otherPlainHosts: [String], _ refuse: Refusal) {
+        var listeners: [(String, Address?)] = [
             ("plain", plainListen), ("cluster", clusterListen), ("replica", replicaListen),
-        ] {
+        ]
+        if let port = plainListen?.port {
+            for host in otherPlainHosts {
+                listeners.append(("plain", Address(host: host, port: port)))
+            }
+        }
+        for (name, address) in listeners {
             guard let address, HostKind(address.host) != .loopback, password == nil, !isInsecure
             else { continue }
             return refuse(

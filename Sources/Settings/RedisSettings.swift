@@ -13,6 +13,10 @@ package struct RedisSettings: Sendable {
 
     package var values: [Value] = []
     package var bind: (host: String, location: String)?
+    /// The other addresses of `bind`, which only the standalone port has.
+    package var otherHosts: [(host: String, isOptional: Bool)] = []
+    /// Whether `bind` only repeats Redis's default, which protected mode confines to loopback while there is no password.
+    package var hasDefaultBind = false
     /// 0 disables the standalone port.
     package var port: (number: UInt16, location: String)?
     package var defaultUser: DefaultUser?
@@ -38,6 +42,14 @@ package struct RedisSettings: Sendable {
             all.append((key, "\(Address(host: host, port: address.port))", location))
         }
         return all
+    }
+
+    /// Does what protected mode does in Redis.
+    func confineDefaultBind(in settings: inout NodeSettings, origin: (String) -> SettingOrigin) {
+        guard hasDefaultBind, case .directive = origin("listen.plain"), settings.password == nil,
+            !settings.isInsecure, defaultUser != .protected || settings.unlocksDefaultUser
+        else { return }
+        settings.plainListen?.host = "127.0.0.1"
     }
 
     /// Takes the metrics and peer ports, which the image's variables open on all interfaces, off those that the directives exclude.

@@ -39,6 +39,7 @@ extension NodeSettings {
             case .standard, .directive: break
             }
         }
+        redis.confineDefaultBind(in: &settings, origin: loader.origin(of:))
         redis.confineImageListeners(in: &settings, origin: loader.origin(of:))
         if !isProxy { settings.advertiseInterfaceIfAlone() }
         let isDefault = ["listen.cluster", "listen.peer", "listen.admin", "cluster.secret"]
@@ -49,7 +50,7 @@ extension NodeSettings {
             settings.adminListen.port = 0
         }
         let problems = settings.contradictions(
-            isProxy: isProxy, defaultUser: redis.defaultUser, origin: loader.origin(of:))
+            isProxy: isProxy, redis: redis, origin: loader.origin(of:))
         guard problems.isEmpty else { throw SettingsError(problems) }
         return settings
     }

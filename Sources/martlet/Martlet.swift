@@ -1,5 +1,6 @@
 import ArgumentParser
 import CommandLineSupport
+import Commands
 import Settings
 
 /// The program: each subcommand is a line here.
@@ -29,12 +30,21 @@ struct Martlet: ParsableCommand {
     static func main() {
         Program.run(self) { words in
             let invocation = Invocation(words)
+            if invocation.isRedisServer, invocation.arguments.contains("--version") {
+                return Console.print(redisVersionLine)
+            }
             if let text = unknownCommand(in: invocation.arguments) { throw ValidationError(text) }
             if Testkit.handles(invocation.arguments) { try Testkit.run(invocation.arguments) }
             var command = try parseAsRoot(invocation.arguments)
             if let serve = command as? ServeCommand { return try serve.run(invocation) }
             try command.run()
         }
+    }
+
+    /// Test fixtures and start scripts parse Redis's line for its version.
+    private static var redisVersionLine: String {
+        "Redis server v=\(ParameterTable.redisVersion.standard) sha=00000000:0 malloc=libc bits=64 build=0 "
+            + "martlet \(Program.versionAndCommit)"
     }
 
     /// What is wrong with a mistyped subcommand; `nil` when there is none. The parser would blame the option behind it.

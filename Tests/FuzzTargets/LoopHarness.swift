@@ -136,7 +136,7 @@ final class LoopHarness {
         case .interrupt: break
         case .stop(let reason): stopReason = reason
         case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
-            .changeTLS, .exportRDB, .saveRDB, .migrateClients, .log:
+            .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients, .log:
             break
         }
     }

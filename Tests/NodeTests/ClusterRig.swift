@@ -560,7 +560,7 @@ final class ClusterRig {
         case .frame(let target, let frame, _):
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)
             frames.append((node, Int(target.rawValue) - 1, loop, frame))
-        case .releaseFreeMemory, .changeTLS, .exportRDB, .saveRDB, .migrateClients: break
+        case .releaseFreeMemory, .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients: break
         case .work(let job):
             jobCount += 1
             jobs.append((node, loop, job, false))

@@ -432,7 +432,7 @@ final class LoopRig {
             JobRunner(settings: cores[loop].core.settings).run(job)
             cores[loop].core.jobFinished(job, now: now)
         case .interrupt: break
-        case .changeTLS, .exportRDB, .saveRDB, .migrateClients: break
+        case .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients: break
         case .pauseClient, .resumeClient, .frame, .tellWhenSent, .stop: break
         }
     }

@@ -25,13 +25,15 @@ final class Handover<Value: Sendable>: @unchecked Sendable {
     }
 }
 
-/// Runs `work` on the cooperative pool and waits. Commands are synchronous, so that `serve` needs
-/// no main actor; only those that speak HTTP come through here, and `serve` doesn't (``TaskThread``).
+/// Runs `work` on `executor`, or else on the cooperative pool, and waits. Commands are synchronous, so that `serve` needs no main actor.
+///
+/// `serve` must pass a ``TaskThread``: the pool's threads call `setpriority`, which a system call filter may forbid.
 package func waitFor<Value: Sendable>(
+    on executor: (any TaskExecutor)? = nil,
     _ work: @escaping @Sendable () async throws -> Value
 ) throws -> Value {
     let handover = Handover<Value>()
-    Task {
+    Task(executorPreference: executor) {
         do {
             handover.end(with: .success(try await work()))
         } catch {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// RDB files and snapshots on request.
+/// RDB files and snapshots on request, and stopping the node.
 package enum SaveCommands {
     package static let rows: [Command] = [
         Command(
@@ -29,5 +29,16 @@ package enum SaveCommands {
                 `BGSAVE` raises it; automatic snapshots don't. Not available in scripts.
                 """,
             does: .server(.brief), body: .session(.lastsave)),
+        Command(
+            "SHUTDOWN [nosave_save: NOSAVE | SAVE] [NOW@7.0.0] [FORCE@7.0.0] [ABORT@7.0.0]",
+            "Stops this node.",
+            since: "1.0.0", group: .server, complexity: "O(N) for N keys with SAVE, else O(1).",
+            flags: [.admin, .noScript, .loading, .stale, .noMulti, .allowBusy],
+            featureVersion: FeatureVersion.shutdown,
+            differs: """
+                Writes the RDB file only with `SAVE`. `NOSAVE` discards no write, `NOW` has no \
+                effect, and `ABORT` finds nothing to cancel. A proxy refuses it.
+                """,
+            does: .server(.long), body: .session(.shutdown)),
     ]
 }

@@ -43,6 +43,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case save
     case bgsave
     case lastsave
+    case shutdown
     case backupCluster
     case backupShard
     case backupRead

@@ -121,18 +121,22 @@ struct CommandRules: Sendable {
         }
     }
 
-    /// Whether it is a command of Redis 7.0 that the table lacks: rules that come from there often deny these.
-    private static func isLeftOut(_ name: [UInt8]) -> Bool {
+    /// Whether it is a command or category of Redis or its modules that the table lacks: rules that come from there often deny these.
+    static func isLeftOut(_ name: [UInt8]) -> Bool {
         leftOut.contains { $0.utf8.elementsEqual(name) }
+            || name.isOneWord && modulePrefixes.contains { name.starts(with: $0.utf8) }
     }
+
+    private static let modulePrefixes = ["bf.", "cf.", "cms.", "tdigest.", "topk.", "ts."]
 
     private static let leftOut = """
         bgrewriteaof failover migrate move pfdebug pfselftest replicaof restore-asking \
-        shutdown slaveof swapdb module|load module|loadex module|unload \
+        slaveof swapdb module|load module|loadex module|unload \
         cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots \
         cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate \
         cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot \
         memory|malloc-stats script|debug \
+        @array @bloom @cms @cuckoo @tdigest @timeseries @topk @vectorset \
         sentinel sentinel|ckquorum sentinel|config sentinel|debug sentinel|failover sentinel|flushconfig \
         sentinel|get-master-addr-by-name sentinel|help sentinel|info-cache sentinel|is-master-down-by-addr \
         sentinel|master sentinel|masters sentinel|monitor sentinel|myid sentinel|pending-scripts sentinel|remove \

@@ -66,6 +66,12 @@ package struct User: Sendable {
 
     // MARK: Changing
 
+    func without(_ disabled: DisabledCommands) -> User {
+        var user = self
+        user.selectors = selectors.map(disabled.restrict)
+        return user
+    }
+
     /// Takes the rules of `ACL SETUSER`.
     ///
     /// - Parameters:

@@ -8,11 +8,16 @@ package final class UserPermissions: Sendable {
     private let selectors: [Selector]
     /// What ``ScriptPermissions`` carries: the user's name and rules, without passwords.
     let bytes: [UInt8]
+    /// Only chooses the error for a client. The selectors deny these commands, and ``bytes`` has only those.
+    package let disabled: DisabledCommands
 
     /// `nil` for a user who may do everything.
-    package init?(of user: User, named name: UserName) {
+    package init?(
+        of user: User, named name: UserName, disabled: DisabledCommands = DisabledCommands()
+    ) {
+        let user = user.without(disabled)
         guard !user.selectors.contains(where: \.allowsAll) else { return nil }
-        (self.user, selectors) = (name, user.selectors)
+        (self.user, selectors, self.disabled) = (name, user.selectors, disabled)
         bytes = [UInt8](sizedWords: [name.bytes] + user.selectorWords)
     }
 
@@ -22,6 +27,7 @@ package final class UserPermissions: Sendable {
         user = UserName(words.first ?? [])
         selectors = User(words: words.dropFirst()).selectors
         self.bytes = bytes
+        disabled = DisabledCommands()
     }
 
     /// Why a request isn't allowed; of several selectors, by the one that came furthest.

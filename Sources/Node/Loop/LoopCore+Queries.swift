@@ -68,6 +68,12 @@ extension LoopCore {
             replicas.saves.request(second: second, gather: nil)
             result = .done
         case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
+        case .shutdown(.pauseWrites):
+            let end = now.boot.advanced(milliseconds: shutdownPauseMilliseconds)
+            services.connections.pause.begin(.writes, until: end, now: now.boot)
+            result = .done
+        case .shutdown(.save): return requestRDBSave(.foreground, number, now: now)
+        case .shutdown(.stop): result = .done
         case .lastSave where services.settings.rdbLocation != nil:
             let second = administration.rdbSaves.status.lastSecond
             result = services.settings.loopIndex == 0 ? .least(second) : .done
@@ -105,7 +111,7 @@ extension LoopCore {
         case .pause(let kind, let end):
             services.connections.pause.begin(kind, until: end, now: now.boot)
             result = .done
-        case .unpause:
+        case .unpause, .shutdown(.resumeWrites):
             services.connections.pause.cancel()
             result = .done
         case .clusterPause(let notice): result = .pause(apply(notice, now: now))
@@ -210,7 +216,7 @@ extension LoopCore {
         {
             services.connections[index].waitNumber = nil
         }
-        if finishListening(query) { return }
+        if finishListening(query) || continueShutdown(after: query) { return }
         if case .clusterPause(.hold(let id, _)) = query.query,
             case .pause(let report) = query.result
         {
@@ -237,6 +243,25 @@ extension LoopCore {
                 &services)
         }
         services.endReply(reply)
+    }
+
+    /// Returns `false` if the client is to be answered: it is another query, or the shutdown has failed.
+    private mutating func continueShutdown(after finished: FinishedQuery) -> Bool {
+        guard case .shutdown(let step) = finished.query else { return false }
+        if let next = step.next(hasFailed: finished.error != nil) {
+            let number = gathers.begin(
+                .shutdown(next), for: .client(finished.ticket), asksOtherLoops: true,
+                using: &services)
+            askAllLoops(.shutdown(next), number, now: services.executor.present)
+            return true
+        }
+        guard case .stop = step else { return false }
+        let index = services.connections.session(finished.ticket.session)
+        let id = index.map { services.connections.id(of: $0) }
+        let address = index.map { " of \(services.connections.address(of: $0))" } ?? ""
+        services.outbox.log(.info, "stopping on a SHUTDOWN\(address)")
+        services.outbox.add(.shutDown(id))
+        return true
     }
 
     // MARK: Cluster-wide pauses
@@ -539,3 +564,6 @@ extension LoopCore {
         }
     }
 }
+
+/// Longer than any save.
+private var shutdownPauseMilliseconds: Int { 86_400_000 }

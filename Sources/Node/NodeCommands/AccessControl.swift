@@ -22,7 +22,7 @@ struct AccessControl {
     var hasDeclaredUsers = false
     private(set) var knowledge = UserKnowledge.none
     /// Without a leader, a restarted node can't tell which entries were committed, so its whole log counts.
-    private var recovered: (epoch: UInt64, users: SortedMap<UserName, UserRecord>)?
+    private var recovered: ClusterMetadata?
 
     init(_ settings: LoopSettings) { users = UserTable(settings) }
 
@@ -106,14 +106,15 @@ struct AccessControl {
 
     /// Sets the metadata that results from the whole log at startup; `nil` once the node has caught up.
     mutating func noteRecovered(_ state: ClusterMetadata?) {
-        recovered = state.map { ($0.epoch, $0.users) }
+        recovered = state
     }
 
     /// Adopts the newest known users, and returns whether logins must be refreshed.
     mutating func followMetadata(_ services: inout LoopServices) -> Bool {
-        let metadata = services.cluster.metadata
-        let newer = recovered.flatMap { $0.epoch > metadata.epoch ? $0.users : nil }
-        guard users.follow(newer ?? metadata.users) else { return false }
+        var newest = services.cluster.metadata
+        if let recovered, recovered.epoch > newest.epoch { newest = recovered }
+        guard users.follow(newest.users, disabled: DisabledCommandsMarker.commands(in: newest))
+        else { return false }
         noteRestrictions(&services)
         return true
     }

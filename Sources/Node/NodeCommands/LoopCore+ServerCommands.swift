@@ -35,7 +35,7 @@ extension LoopCore {
         case .monitor: return run(.monitor(loop: services.settings.loopIndex), for: index, now: now)
         case .scripts: return scripts(request, row: row, for: requester, now: now)
         case .client, .config, .acl, .slowlog, .latency, .memory, .cluster, .spreadSet,
-            .backupRecord:
+            .backupRecord, .shutdown:
             if let done = act(on: command, request, row: row, from: index, now: now) { return done }
         case .watch: return watch(request, row: row, from: index, now: now)
         case .backupShard, .backupRead, .backupWrite, .spreadCheck:
@@ -83,6 +83,16 @@ extension LoopCore {
                 case .acl:
                     try ACLCommand.run(request, row: row, from: index, now: now, access, &services)
                 case .backupRecord: try recordBackup(request, from: index, now: now)
+                case .shutdown where services.settings.proxyListener != nil:
+                    throw CommandError(
+                        "ERR a proxy doesn't take SHUTDOWN: send the command to a node, or SIGTERM to the proxy"
+                    )
+                case .shutdown:
+                    .query(
+                        .shutdown(
+                            try ShutdownStep(
+                                parsing: request, hasRDBFile: services.settings.rdbLocation != nil))
+                    )
                 case .slowlog:
                     .query(
                         try MonitoringCommands.slowlog(
@@ -174,7 +184,7 @@ extension LoopCore {
             .spreadCheck, .spreadSet,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
             .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave, .replication,
-            .backupRecord:
+            .backupRecord, .shutdown:
             preconditionFailure("\(command) is not answered by one loop alone")
         }
     }

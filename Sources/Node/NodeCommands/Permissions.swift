@@ -18,7 +18,9 @@ enum Permissions {
             let denial = deny(
                 request, row: row, by: permissions, index, now: now, subscribers, &services)
         else { return nil }
-        let error = denial.error(for: request, row: row)
+        let error =
+            permissions.disabled.contains(row: row)
+            ? UnknownCommand.error(for: request) : denial.error(for: request, row: row)
         guard case .session(.exec) = services.executor.table.rows[row].kind else { return error }
         return CommandError("EXECABORT Transaction discarded because of: \(error.text)")
     }
@@ -48,6 +50,7 @@ enum Permissions {
                 of: request, row: row, work: &services.executor.workInTurn)
         else { return nil }
         if services.connections[index].client?.isExporting == true { return nil }
+        if permissions.disabled.contains(row: row) { return denial }
         noteDenial(
             AccessLog.Event(
                 reason: AccessLog.Reason(denial),

@@ -29,6 +29,8 @@ enum QueryReplies {
             services.connections.writer.simple("Background saving started")
         case (.backgroundSave, _), (.saveRDB, .count):
             services.connections.writer.simple("Background saving scheduled")
+        case (.shutdown, _):
+            services.connections.writer.error("ERR Errors trying to SHUTDOWN. Check logs.")
         case (.fsyncs(let options), .count(let count)):
             options.answer(syncedCount: count, into: &services.connections.writer)
         case (.memoryStatistics, .report(let report)):

@@ -34,6 +34,8 @@ package enum LoopEffect: Sendable {
     case exportRDB(ConnectionID)
     /// Write the node's RDB file, between ``LoopCore/rdbSaveStarted()`` and ``LoopCore/rdbSaveEnded(_:now:)`` on every event loop.
     case saveRDB(delayMilliseconds: Int)
+    /// Stop the node cleanly. The client that asked, if it is still there, gets no reply: its connection ends with the process.
+    case shutDown(ConnectionID?)
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
     /// Have a ``JobRunner`` run it on another thread, then call ``LoopCore/jobFinished(_:now:)``.

@@ -14,6 +14,7 @@ package enum NodeQuery: Sendable {
     /// Write the node's RDB file instead. The result counts the saves that a `BGSAVE` is queued behind.
     case saveRDB(RDBSaveMode)
     case lastSave
+    case shutdown(ShutdownStep)
     /// Wait for followers to have what the connection wrote.
     case replicas(WaitOptions)
     /// `WAITAOF` or a polling `WAIT`, which only the client's loop handles (``FsyncWaits``).

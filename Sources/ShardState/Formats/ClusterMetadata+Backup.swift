@@ -8,7 +8,9 @@ extension ClusterMetadata {
     package var backupParameters: [String] {
         var texts = [DatabaseID.kindSetting, plainDatabaseZero.kindName]
         for (name, value) in parameters
-        where name != BackupRecord.key && !DeclaredUsersMarker.isMarker(name) {
+        where name != BackupRecord.key && !DeclaredUsersMarker.isMarker(name)
+            && !DisabledCommandsMarker.isMarker(name)
+        {
             texts += [name, value]
         }
         for (name, record) in users {

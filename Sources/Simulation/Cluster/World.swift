@@ -386,7 +386,8 @@ final class World {
         case .pauseClient(let id): setPaused(true, life, loop, id)
         case .resumeClient(let id): setPaused(false, life, loop, id)
         case .frame(let node, let frame, let kind): send(frame, to: node, kind, life, loop)
-        case .releaseFreeMemory, .changeTLS, .exportRDB, .saveRDB, .migrateClients, .interrupt:
+        case .releaseFreeMemory, .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients,
+            .interrupt:
             break
         case .work(let job):
             let time = workers.drawDuration(isCalm: now >= settledAt || family != nil)

@@ -88,13 +88,18 @@ struct ServeCommand: ParsableCommand {
             }
             return Console.print("the settings are valid")
         }
+        // Martlet's own unit allows `setpriority`. Debian's unit for Redis kills the process for it.
+        if !service, ServiceManager.filtersSystemCalls { WorkerThread.keepPriorities() }
+        let daemon = configuration.redis.daemonizes ? try Daemon.start() : nil
         let writer = try LogWriter(path: loaded.logFile)
         defer { writer.flush() }
         try NodeServer(
             settings: loaded, access: configuration.access, writer: writer,
             bootstrapsAlone: bootstrapsAlone, mayHaveLostData: loaded.secret != nil && !newSecret
         )
-        .run(configuration.redis, redisData) { isRepeatable ? load().map(\.settings) : nil }
+        .run(configuration.redis, redisData, daemon: daemon) {
+            isRepeatable ? load().map(\.settings) : nil
+        }
     }
 }
 
@@ -137,7 +142,7 @@ private struct NodeServer {
     }
 
     func run(
-        _ redis: RedisTranslation, _ redisData: RedisData,
+        _ redis: RedisTranslation, _ redisData: RedisData, daemon: Daemon?,
         reload: @escaping @Sendable () -> Result<NodeSettings, SettingsError>?
     ) throws {
         let log: CredentialWatch.Log = { [logger] level, text in
@@ -171,6 +176,9 @@ private struct NodeServer {
             configuration.credentials = credentials.current
             configuration.changeTLS = { credentials.change($0, done: $1) }
             configuration.declared = redis.declared
+            configuration.otherPlainHosts = redis.settings.otherHosts.map {
+                ($0.host, $0.isOptional)
+            }
             if let location = redisData.savedLocation, let origin = redisData.origin {
                 let saver = RDBSaver(path: location.path, origin: origin, log: log)
                 configuration.rdbLocation = location
@@ -189,11 +197,24 @@ private struct NodeServer {
         let watch = Task(executorPreference: source.tasks) { [progressLog] in
             await logReadiness(of: runtime, label, source, progressLog)
         }
+        let pidFile = redis.pidPath.flatMap(writePIDFile)
+        defer { pidFile?.remove() }
+        daemon?.detach()
         ServiceManager.notifyReady()
         let reason = runtime.run()
         watch.cancel()
         source.directory.end()
         try report(reason)
+    }
+
+    /// A failure is no error, because the stock configuration names a directory that only root may write.
+    private func writePIDFile(at path: String) -> PIDFile? {
+        do throws(SystemError) {
+            return try PIDFile(writing: path)
+        } catch {
+            logger.warning("pidfile is not written: \(error)")
+            return nil
+        }
     }
 
     /// Recovery only reads, so there is nothing to finish. The first event loop replaces these handlers when it starts.

@@ -32,7 +32,7 @@ struct ServeConfiguration: Sendable {
             ])
         }
         for flag in invocation.redisFlags { reader.read(flag: flag) }
-        redis = RedisTranslation(reader.directives)
+        var redis = RedisTranslation(reader.directives)
         let problems = reader.problems + redis.problems
         guard problems.isEmpty else { throw SettingsError(problems) }
 
@@ -43,6 +43,8 @@ struct ServeConfiguration: Sendable {
             file: tomlFile, contents: bytes.map { String(decoding: $0, as: UTF8.self) },
             environment: environment, flags: flags, redis: translated,
             runtimeParameters: runtimeParameterNames(), visitGivenKey: { givenKeys.insert($0) })
+        redis.settleBind(with: settings, isOverridden: givenKeys.contains("listen.plain"))
+        self.redis = redis
         access = SocketOnlyAccess(settings, redis, givenKeys: givenKeys)
         let replacesRedis = invocation.isRedisServer || !reader.directives.isEmpty
         let isDefault = settings.dataDirectory == NodeSettings.standard.dataDirectory

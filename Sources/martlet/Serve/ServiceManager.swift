@@ -1,7 +1,18 @@
+import EventLoop
 import Glibc
 
 /// The service manager that started this process, if one did and wants to know (systemd: `Type=notify`, sd_notify(3)).
 enum ServiceManager {
+    /// Whether it takes the process that it has started for the service.
+    static var awaitsNotice: Bool { unsafe getenv("NOTIFY_SOCKET") != nil }
+
+    /// Whether systemd has started the process with a system call filter. What a filter forbids can't be asked, only tried, which may kill.
+    static var filtersSystemCalls: Bool {
+        guard unsafe getenv("INVOCATION_ID") != nil else { return false }
+        let status = try? FileSystem.read("/proc/self/status")
+        return status?.firstRange(of: "Seccomp:\t0".utf8) == nil
+    }
+
     /// Tells it that the service works from now on.
     static func notifyReady() {
         guard let value = unsafe getenv("NOTIFY_SOCKET") else { return }

@@ -1,3 +1,4 @@
+import Glibc
 import Primitives
 import RESP
 import Settings
@@ -72,12 +73,42 @@ struct RedisConfigReader {
                     found: "more than \(Self.includeLimit) included files",
                     expected: "no file to include itself")
             }
-            let path = Self.resolve(
-                try directive.value(), in: directives.last { $0.name == "dir" }?.text)
-            read(try Self.contents(of: path, for: directive), from: path)
+            let directory = directives.last { $0.name == "dir" }?.text
+            for path in try Self.paths(of: directive, in: directory) {
+                read(try Self.contents(of: path, for: directive), from: path)
+            }
         } catch {
             problems += error.problems.filter { !problems.contains($0) }
         }
+    }
+
+    /// The files of an `include`, in alphabetical order. A pattern may match none.
+    private static func paths(of directive: RedisDirective, in directory: String?)
+        throws(SettingsError) -> [String]
+    {
+        let path = try directive.value()
+        guard path.contains(where: { "*?[".contains($0) }) else {
+            return [resolve(path, in: directory)]
+        }
+        let literal = directory?.map { "*?[\\".contains($0) ? "\\\($0)" : "\($0)" }.joined()
+        var matches = unsafe glob_t()
+        defer { unsafe globfree(&matches) }
+        // Skipping an unreadable directory could drop a password.
+        let status = unsafe glob(
+            resolve(path, in: literal), 0, { _, code in code == ENOENT || code == ENOTDIR ? 0 : 1 },
+            &matches)
+        guard status == 0 || status == GLOB_NOMATCH else {
+            throw directive.error(
+                found: "\(path.debugDescription), whose directory can't be read",
+                expected: "a readable directory")
+        }
+        var paths: [String] = []
+        for index in 0..<Int(unsafe matches.gl_pathc) {
+            if let match = unsafe matches.gl_pathv[index] {
+                paths.append(unsafe String(cString: match))
+            }
+        }
+        return paths
     }
 
     /// Redis makes `dir` its working directory.
@@ -94,7 +125,7 @@ struct RedisConfigReader {
         } catch {
             throw directive.error(
                 found: "\(path.debugDescription), which can't be read (\(error.reason))",
-                expected: "the path of one file")
+                expected: "the path of a file")
         }
     }
 

@@ -191,7 +191,7 @@ struct RedisData {
         let outcome = try importer.run(
             to: access, replacesKeys: true, temporaryDirectory: settings.dataDirectory
         ) { _ in }
-        let reports = try waitFor {
+        let reports = try waitFor(on: tasks) {
             try await RuntimeStatusSource.answer(on: tasks) {
                 (reply: @escaping @Sendable ([LoopReport]) -> Void) in runtime.metrics(reply)
             }
@@ -202,7 +202,7 @@ struct RedisData {
     private static func awaitReadiness(of runtime: NodeRuntime, on tasks: TaskThread) throws {
         let deadline = ContinuousClock.now + .seconds(600)
         while true {
-            let missing = try? waitFor {
+            let missing = try? waitFor(on: tasks) {
                 try await RuntimeStatusSource.answer(on: tasks) {
                     (reply: @escaping @Sendable ([String]) -> Void) in
                     runtime.status { reply(StatusReport($0).missing) }

@@ -37,19 +37,13 @@ enum RedisDirectiveKind {
             .refused(
                 alternative:
                     "cluster.seeds for replication, or martlet import to copy a Redis server",
-                harmless: ["no one"])
+                harmless: ["no one", ""])
         case "cluster-enabled":
             .refused(
                 alternative: "listen.cluster for cluster clients, and cluster.seeds for more nodes",
                 harmless: ["no"])
         case "sentinel":
             .refused(alternative: "listen.sentinel on the nodes (docs/sentinel.md)", harmless: [])
-        case "loadmodule": .refused(alternative: "no modules (docs/compatibility.md)", harmless: [])
-        case "rename-command":
-            .refused(
-                alternative:
-                    "an ACL rule for each such command: user default on >PASSWORD ~* &* +@all -flushall -config",
-                harmless: [])
         case "databases":
             .refused(alternative: "at most 16 databases", harmless: (1...16).map { "\($0)" })
         case "hold-level": .refused(alternative: "CONFIG SET hold-level", harmless: [])
@@ -58,9 +52,15 @@ enum RedisDirectiveKind {
             .refused(alternative: "users with passwords", harmless: ["off"])
         case "unixsocketgroup":
             .refused(alternative: "a directory with that group and the setgid bit", harmless: [""])
-        case "daemonize": .warned("the node stays in the foreground", harmless: ["no"])
-        case "pidfile":
-            .warned("the process ID is in the file LOCK of the data directory", harmless: [""])
+        case "rdma-port": .refused(alternative: "port for TCP", harmless: ["0"])
+        case "import-mode": .warned("keys expire during an import too", harmless: ["no"])
+        case "availability-zone": .warned("node.zone sets the zone", harmless: [""])
+        case "log-format", "log-timestamp-format":
+            .warned("log.format sets the format of the log", harmless: ["legacy"])
+        case "slowlog-entry-max-argc":
+            .warned("an entry has 32 arguments at most", harmless: ["32"])
+        case "slowlog-entry-max-string-len":
+            .warned("an entry has 128 bytes of each argument", harmless: ["128"])
         case "syslog-enabled":
             .warned("the log goes to standard error or to logfile", harmless: ["no"])
         case "io-threads": .warned("node.loops sets the number of event loops", harmless: ["1"])
@@ -75,11 +75,15 @@ enum RedisDirectiveKind {
     private static let specialNames = words(
         """
         aclfile appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
+        daemonize loadmodule pidfile rename-command
         protected-mode requirepass save tls-port unixsocket unixsocketperm user
         """)
 
     private static let unnecessaryPrefixes = words(
-        "active-defrag- aof- cluster-announce- commandlog- rdb- repl- replica- slave- tls-client- tls-session-"
+        """
+        active-defrag- aof- array- cluster-announce- cluster-slot- commandlog- rdb- rdma- repl- replica- slave-
+        stream-idmp- tls-client- tls-session-
+        """
     )
 
     private static let unnecessaryNames = words(
@@ -92,6 +96,9 @@ enum RedisDirectiveKind {
         oom-score-adj oom-score-adj-values primaryauth primaryuser proc-title-template propagation-error-behavior
         rdbchecksum server-cpulist server_cpulist set-proc-title shutdown-on-sigint shutdown-on-sigterm socket-mark-id
         supervised syslog-facility syslog-ident tcp-backlog tls-cluster tls-dh-params-file tls-replication
+        cluster-blacklist-ttl cluster-compatibility-sample-ratio cluster-config-save-behavior cluster-databases
+        cluster-manual-failover-timeout hash-seed key-memory-histograms lookahead mptcp prefetch-batch-max-size
+        slot-migration-max-failover-repl-bytes tls-auto-reload-interval vset-force-single-threaded-execution
         """)
 
     private static func words(_ text: String) -> [String] {

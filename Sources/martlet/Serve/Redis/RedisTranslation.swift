@@ -18,6 +18,8 @@ struct RedisTranslation: Sendable {
     private(set) var problems: [SettingProblem] = []
     /// Whether a `user` directive admits clients without a password.
     private(set) var hasUserWithoutPassword = false
+    private(set) var daemonizes = false
+    private(set) var pidPath: String?
     private var applied: Set<String> = []
     private var unnecessary: Set<String> = []
     /// The last directive of each name, which overrides earlier ones.
@@ -55,9 +57,22 @@ struct RedisTranslation: Sendable {
         }
     }
 
+    /// Takes note of what has become of `bind` in the final settings.
+    mutating func settleBind(with final: NodeSettings, isOverridden: Bool) {
+        if isOverridden {
+            settings.otherHosts = []
+        } else if let bind = settings.bind, let host = final.plainListen?.host, host != bind.host {
+            applied.remove("bind")
+            warnings.append(
+                "\(bind.location): the node listens on \(host) only, until requirepass or protected-mode no is set"
+            )
+        }
+    }
+
     var summary: [String] {
-        [("applied", applied), ("unnecessary in Martlet", unnecessary)].filter { !$1.isEmpty }
-            .map { "Redis directives \($0): \($1.sorted().joined(separator: ", "))" }
+        [("applied", applied), ("unnecessary in Martlet", unnecessary.subtracting(applied))].filter
+        { !$1.isEmpty }
+        .map { "Redis directives \($0): \($1.sorted().joined(separator: ", "))" }
     }
 
     var directory: String? { last["dir"]?.text }
@@ -96,6 +111,15 @@ struct RedisTranslation: Sendable {
     {
         switch directive.name {
         case "bind": return try bind(directive)
+        case "rename-command": return try disableCommand(directive)
+        case "loadmodule": return try loadModule(directive)
+        case "daemonize":
+            guard try directive.isYes() else { return .unnecessary }
+            if let obstacle = Daemon.obstacle { return .warning("has no effect; \(obstacle)") }
+            daemonizes = true
+        case "pidfile":
+            if try directive.value().isEmpty { return .unnecessary }
+            pidPath = RedisConfigReader.resolve(directive.text, in: directory)
         case "port":
             let port = try directive.port()
             if settings.port == nil { settings.port = (port, directive.location) }
@@ -204,24 +228,52 @@ struct RedisTranslation: Sendable {
     }
 
     private mutating func bind(_ directive: RedisDirective) throws(SettingsError) -> Outcome {
-        let aliases = ["*": "0.0.0.0", "::*": "::", "localhost": "127.0.0.1"]
-        // A leading dash marks an address that may be unavailable.
-        let hosts = directive.text.lowercased().split(separator: " ").map {
-            String($0.trimmingPrefix("-"))
-        }.map { aliases[$0] ?? $0 }
-        let wildcard = ["::", "0.0.0.0"].first { hosts.contains($0) }
-        guard let host = wildcard ?? hosts.min(),
-            wildcard != nil || hosts.count == 1 || hosts.allSatisfy({ HostKind($0) == .loopback })
-        else {
+        guard let addresses = BindAddresses(directive.text) else {
+            throw directive.error(found: "no address", expected: "one, or port 0 for none")
+        }
+        settings.bind = (addresses.main, directive.location)
+        settings.otherHosts = addresses.others
+        settings.hasDefaultBind = directive.text == "* -::*"
+        return addresses.addsIPv4
+            ? .warning(":: accepts IPv4 clients on all interfaces too") : .applied
+    }
+
+    private mutating func disableCommand(_ directive: RedisDirective) throws(SettingsError)
+        -> Outcome
+    {
+        guard directive.arguments.count == 2 else {
             throw directive.error(
-                found: "\(hosts.count) addresses", expected: "one address, or 0.0.0.0 for all")
+                found: "\(directive.arguments.count) values", expected: "a command and \"\"")
         }
-        settings.bind = (host, directive.location)
-        if host == "::" {
-            return hosts.contains("0.0.0.0")
-                ? .applied : .warning(":: accepts IPv4 clients on all interfaces too")
+        let name = directive.arguments[0]
+        guard directive.arguments[1].isEmpty else {
+            throw directive.error(
+                found: "a new name, which is unsupported",
+                expected:
+                    "\"\" to disable the command, or an ACL rule that keeps it for other users: "
+                    + "user default on >PASSWORD ~* &* +@all -flushall -config")
         }
-        return hosts.count == 1 ? .applied : .warning("the node listens on \(host) only")
+        do throws(DisabledCommands.Refusal) {
+            return try declared.disabledCommands.add(name) ? .applied : .unnecessary
+        } catch {
+            throw directive.error(
+                found: name.debugDescription,
+                expected: error == .unknown
+                    ? "the name of a command"
+                    : "another command: AUTH, HELLO, QUIT and RESET can't be disabled")
+        }
+    }
+
+    private func loadModule(_ directive: RedisDirective) throws(SettingsError) -> Outcome {
+        let file = directive.arguments.first?.split(separator: "/").last?.lowercased() ?? ""
+        guard ["json", "search"].contains(where: { file.firstRange(of: $0) != nil }) else {
+            throw directive.error(
+                found: "an unsupported module",
+                expected:
+                    "only those for JSON and search, which are built in (docs/compatibility.md)")
+        }
+        return directive.arguments.count == 1
+            ? .unnecessary : .warning("the module is built in, and its arguments have no effect")
     }
 
     private mutating func enableTLS(_ directive: RedisDirective) throws(SettingsError) {

@@ -1,0 +1,25 @@
+import EventLoop
+import Glibc
+
+/// The file of the `pidfile` directive.
+struct PIDFile {
+    private let path: String
+    private let contents = Array("\(getpid())\n".utf8)
+
+    /// Writes the file in place, because its directory may belong to root.
+    init(writing path: String) throws(SystemError) {
+        self.path = path
+        let flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
+        let descriptor = unsafe open(path, flags, 0o644)
+        guard descriptor >= 0 else { throw .last("open \(path)") }
+        defer { close(descriptor) }
+        guard unsafe write(descriptor, contents, contents.count) == contents.count else {
+            throw .last("write \(path)")
+        }
+    }
+
+    /// Leaves the file if another process has written it since.
+    func remove() {
+        if (try? FileSystem.read(path)) == contents { try? FileSystem.remove(path) }
+    }
+}
