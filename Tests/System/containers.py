@@ -129,6 +129,7 @@ def build_image(made, program, path):
     context = path / "context"
     shutil.copytree(program.parent, context / "program")
     shutil.copytree(ROOT / "deploy", context / "deploy")
+    run("clang", "-O2", "-o", context / "program/claim-data", ROOT / "deploy/claim-data.c")
     # There is no network here, so this machine's redis-cli stands in for the packages.
     client = shutil.which("redis-cli")
     (context / "lib").mkdir()

@@ -137,6 +137,20 @@ def like_redis(cluster, workers, lost):
 
 
 @suite.test
+def bind_mount(cluster, workers, lost):
+    """a node takes over a new bind mount that root owns, or says how if it may not"""
+    podman, mount = cluster.podman, cluster.path / "mount"
+    mount.mkdir(mode=0o755)
+    words = ["--network", "none", "--volume", f"{mount}:/data", "martlet", "redis-server", "--insecure"]
+    done = containers.run("podman", *podman.options, "run", "--rm", "--cap-drop", "all", *words, env=podman.environment, check=False)
+    assert done.returncode == 73 and "chown 999:999" in done.stderr and mount.stat().st_uid == 0, done
+    podman("run", "--detach", "--name", "mounted", *words)
+    containers.wait_ready(podman, "mounted")
+    assert {path.stat().st_uid for path in (mount, mount / "identity")} == {999}
+    podman("kill", "mounted")
+
+
+@suite.test
 def testkit(cluster, workers, lost):
     """the image has the simulator"""
     assert "vote-not-persisted" in cluster.podman("exec", NAMES[0], "martlet", "simulate", "--list-bugs")
