@@ -220,7 +220,7 @@ def test_a_node_takes_over_under_the_unit_of_debian(port):
         manager.bind("notify")
         manager.setblocking(False)
         words = f"redis-server --port {port} --dir data --daemonize yes --supervised systemd --pidfile node.pid".split()
-        process = subprocess.Popen([harness.MARTLET, *words], preexec_fn=kill_on_setpriority,
+        process = subprocess.Popen([harness.MARTLET, *words], preexec_fn=kill_on_setpriority,  # noqa: PLW1509
                                    env=os.environ | SMALL | {"NOTIFY_SOCKET": "notify", "INVOCATION_ID": "0" * 32})
 
         def notice():
