@@ -161,12 +161,12 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(budget.duplicateByteCount, equals: 0)
     }
 
-    @Test("takes up to seven eighths of a cache, and no more than the clients use") func caches() {
+    @Test("takes up to seven eighths of a cache, and at most twice what the clients use") func caches() {
         let allowances = [0, 50_000, 100_000, 900_000].map {
             makeBudget([unread($0)]).allowance(forCacheOf: 8000)
         }
         expect(allowances, equals: [8000, 4500, 1000, 1000])
-        expect(makeBudget([unread(200_000)]).allowance(forCacheOf: 800_000), equals: 600_000)
+        expect(makeBudget([unread(200_000)]).allowance(forCacheOf: 800_000), equals: 400_000)
     }
 
     @Test("has its usual patience with readers, and closes no writer that it holds")

@@ -22,7 +22,7 @@ MIB = 1 << 20
 # A small entry cache keeps replicated requests out of the measured growth.
 SETTINGS = (*harness.CALM, proxies.SECRET, "cluster.shards=1", "cluster.shards-per-node=0", "durability=periodic", "limits.entry-cache=8mb")
 MAXMEMORY = 256 * MIB
-DEFAULT_BUDGET, SMALL_BUDGET = 64 * MIB, 16 * MIB
+DEFAULT_BUDGET, SMALL_BUDGET = 32 * MIB, 16 * MIB
 # What a process may grow by beside twice the budget: sessions, peer links and the allocator's free pages.
 OVERHEAD = 64 * MIB
 # Replicas keep this much of recent messages.

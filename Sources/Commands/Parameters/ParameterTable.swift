@@ -171,8 +171,8 @@ package enum ParameterTable {
         Parameter(
             "maxmemory-clients", .memoryOrPercent, "auto", .works,
             note:
-                "Budget for the buffers of all clients of a node or proxy; 0: none. `auto` is 10% of `maxmemory`, at "
-                + "least 64 MiB and 32 MiB per event loop, beside the largest request and reply. Subscriptions have "
+                "Budget for the buffers of all clients of a node or proxy; 0: none. `auto` is 1/16 of `maxmemory`, at "
+                + "least 32 MiB per event loop, beside the largest request and reply. Subscriptions have "
                 + "a second budget."),
         Parameter("lfu-log-factor", .integer(count), "10", .ignored(.tuning)),
         Parameter("lfu-decay-time", .integer(count), "1", .ignored(.tuning)),

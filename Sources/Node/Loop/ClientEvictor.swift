@@ -7,7 +7,6 @@ import ShardState
 
 /// Enforces the ``ClientBudget``: it has the leaders hold large replies, and closes stalled clients.
 struct ClientEvictor {
-    private static var leastAutomaticByteCount: Int { 64 << 20 }
     /// Most clients share the event loop of database 0, which a node with many cores must not starve.
     private static var leastAutomaticShare: Int { 32 << 20 }
     private static var linesPerSecond: Int { 10 }
@@ -26,7 +25,8 @@ struct ClientEvictor {
                 ?? UInt64(text).map({ Int(clamping: $0) })
         else {
             let memory = memoryLimit > 0 ? memoryLimit : services.settings.processByteLimit ?? 0
-            let share = max(memory / 10, leastAutomaticByteCount) / loopCount
+            // Admitted requests, replies on their way and messages can double this, which the sizing rule must still cover.
+            let share = memory / 16 / loopCount
             // A server for pub/sub alone may have millions of channels, all on one event loop, and a low `maxmemory`.
             topics.limit = max(
                 (services.settings.processByteLimit ?? 0) / 16, leastAutomaticShare)

@@ -96,7 +96,7 @@ package struct ClientBudget: Sendable {
         let used = counted(requests) + counted(replies)
         guard used > 0 else { return byteCount }
         let fraction = min(1, Double(used) / Double(max(1, limit)))
-        return byteCount - min(used, Int(Double(byteCount / 8 * 7) * fraction))
+        return byteCount - min(2 * used, Int(Double(byteCount / 8 * 7) * fraction))
     }
 
     /// Takes a change that ``OutputChunks`` has reported. The client must be recorded afterwards.

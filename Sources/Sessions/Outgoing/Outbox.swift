@@ -525,7 +525,7 @@ private let frameByteCount = 2 << 20
 /// The most memory that is set aside for the next frame of Raft's messages to a peer.
 private let reservedByteCount = 64 << 10
 /// Long replies that may wait for a link before further reads do.
-private let replyBacklogByteCount = 8 << 20
+private let replyBacklogByteCount = 4 << 20
 /// How many parts of long requests and replies are given to a link before it has sent them.
 private let partsAtOnce = 4
 /// What a short part counts for among them, in bytes.
