@@ -74,12 +74,35 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
                 Use(requestByteCount: 20_000, isHeld: true, awaitedByteCount: 9_000_000),
                 of: SessionIndex(index))
         }
-        for step in 0..<30 { budget.review(now: at(25 * step)) }
-        // Each counts with its bytes and a sixteenth of the budget.
-        expect((0..<100).count { !budget.holdsInput(of: SessionIndex($0)) }, equals: 7)
+        var admitted: [Int] { (0..<100).filter { !budget.holdsInput(of: SessionIndex($0)) } }
+        for step in 0..<15 {
+            // They send too seldom to count as arriving, but keep their promises.
+            for index in admitted {
+                budget.record(
+                    Use(requestByteCount: 20_000, receivedByteCount: step, isInputAwaited: true),
+                    of: SessionIndex(index))
+            }
+            for offset in [0, 25] { budget.review(now: at(50 * step + offset)) }
+        }
+        // Each counts with its bytes and a sixteenth of the budget, until it falls silent.
+        expect(admitted.count, equals: 7)
+        for step in 0..<3 { budget.review(now: at(800 + 25 * step)) }
+        expect(admitted.count, equals: 10)
     }
 
-    @Test("admits the smallest held request too, once the line is long") func longLine() {
+    @Test("borrows free memory only if it is automatic") func borrowing() {
+        var budget = makeBudget([unread(1 << 20), unread(150_000)], sparesLargest: true)
+        for (free, isExceeded) in [(50_000, false), (49_999, true), (-1, true), (.max, false)] {
+            budget.borrow(freeByteCount: free, upTo: 200_000)
+            expect(budget.isExceeded, equals: isExceeded)
+        }
+        var explicit = makeBudget([unread(150_000)])
+        explicit.borrow(freeByteCount: .max, upTo: 200_000)
+        expect(explicit.isExceeded)
+    }
+
+    @Test("admits the smallest and the newest held request too, once the line is long")
+    func longLine() {
         var budget = makeBudget([])
         for index in 0..<9 {
             let awaited = index == 4 || index == 6 ? 20_000 : 90_000
@@ -88,7 +111,7 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
                 of: SessionIndex(index))
         }
         for milliseconds in [0, 1000, 1025] { budget.review(now: at(milliseconds)) }
-        expect((0..<9).filter { !budget.holdsInput(of: SessionIndex($0)) }, equals: [0, 1, 6])
+        expect((0..<9).filter { !budget.holdsInput(of: SessionIndex($0)) }, equals: [0, 6, 8])
     }
 
     @Test("closes the longest stalled clients, and no more than it must") func stalls() {
@@ -161,7 +184,8 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(budget.duplicateByteCount, equals: 0)
     }
 
-    @Test("takes up to seven eighths of a cache, and at most twice what the clients use") func caches() {
+    @Test("takes up to seven eighths of a cache, and at most twice what the clients use")
+    func caches() {
         let allowances = [0, 50_000, 100_000, 900_000].map {
             makeBudget([unread($0)]).allowance(forCacheOf: 8000)
         }
@@ -178,6 +202,20 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         ])
         expect(closed(writers, after: 2000), equals: [])
         expect(closed(writers, after: 9000), equals: [1])
+    }
+
+    @Test("closes a pipeline that waits in line only once it has had its turn") func line() {
+        var pipeline = unread(20_000)
+        (pipeline.requestByteCount, pipeline.isHeld) = (60_000, true)
+        var budget = makeBudget([pipeline, pipeline])
+        expect(closed(budget, after: 60_000), equals: [0])
+        budget.record(Use(), of: SessionIndex(0))
+        budget.record(Use(requestByteCount: 60_000), of: SessionIndex(2))
+        budget.review(now: at(60_000))
+        pipeline.isHeld = false
+        budget.record(pipeline, of: SessionIndex(1))
+        expect(closed(budget, after: 61_999), equals: [])
+        expect(closed(budget, after: 62_000), equals: [1])
     }
 
     @Test("renews its hold on leaders' replies, and releases it once") func asking() {

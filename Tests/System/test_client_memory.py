@@ -22,7 +22,7 @@ MIB = 1 << 20
 # A small entry cache keeps replicated requests out of the measured growth.
 SETTINGS = (*harness.CALM, proxies.SECRET, "cluster.shards=1", "cluster.shards-per-node=0", "durability=periodic", "limits.entry-cache=8mb")
 MAXMEMORY = 256 * MIB
-DEFAULT_BUDGET, SMALL_BUDGET = 32 * MIB, 16 * MIB
+DEFAULT_BUDGET, SMALL_BUDGET = 64 * MIB, 16 * MIB
 # What a process may grow by beside twice the budget: sessions, peer links and the allocator's free pages.
 OVERHEAD = 64 * MIB
 # Replicas keep this much of recent messages.
@@ -244,6 +244,18 @@ def test_half_sent_requests(server):
 
     watch.wait_for_evictions(crowd, CROWD // 10, send_more)
     assert watch.client.ask("EXISTS", "upload") == 0
+
+
+def test_a_prompt_writer_passes_a_long_line_of_stalled_ones(server):
+    writer = server.connect()
+    set_budget(writer, 4 * MIB)
+    evicted = writer.info("evicted_clients")
+    crowd = [server.connect() for _ in range(4 * CROWD)]
+    for client in crowd:
+        client.send_raw(request(["SET", "upload", bytes(200_000)])[:30_000])
+    writer.ok("SET", "document", bytes(300_000))
+    # Behind the line, it would have waited until most of them were closed.
+    assert writer.info("evicted_clients") - evicted < CROWD
 
 
 @pytest.mark.parametrize("entry", ENTRIES)

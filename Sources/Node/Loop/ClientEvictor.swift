@@ -9,8 +9,14 @@ import ShardState
 struct ClientEvictor {
     /// Most clients share the event loop of database 0, which a node with many cores must not starve.
     private static var leastAutomaticShare: Int { 32 << 20 }
+    /// The automatic budget of a small node while its data leaves room.
+    private static var roomyByteCount: Int { 64 << 20 }
     private static var linesPerSecond: Int { 10 }
+    private static var releaseMilliseconds: Int { 1000 }
+    /// A larger node has enough headroom, and trimming its heap could stall the event loop.
+    private static var smallMemoryLimit: Int { 1 << 30 }
 
+    private var releasedAt: Instant?
     private var logged = (since: Instant.zero, count: 0)
 
     /// Sets this event loop's share of `maxmemory-clients`, for buffers and for topics. `memoryLimit` is `maxmemory`.
@@ -53,6 +59,22 @@ struct ClientEvictor {
             services.outbox.askToHoldReplies(wantsHold, of: nodes)
         }
         services.connections.probesReplies = wantsHold || services.outbox.mayHoldReplies
+    }
+
+    /// Fits the buffers of a small node into the memory that its data leaves. Called with each tick.
+    mutating func followData(
+        used: Int, of memoryLimit: Int, now: Instant, _ services: inout LoopServices
+    ) {
+        services.connections.budget.borrow(
+            freeByteCount: memoryLimit > 0 ? memoryLimit - used : .max,
+            upTo: Self.roomyByteCount / services.settings.loopCount)
+        // The caches have shrunk, but their pages lie between the data, in gaps too small for large buffers.
+        guard services.connections.budget.isExceeded, memoryLimit > 0,
+            memoryLimit <= Self.smallMemoryLimit, used > memoryLimit / 2,
+            releasedAt.map({ now.milliseconds(since: $0) >= Self.releaseMilliseconds }) ?? true
+        else { return }
+        releasedAt = now
+        services.outbox.releaseFreeMemory()
     }
 
     private mutating func closeStalled(now: Instant, _ services: inout LoopServices) {

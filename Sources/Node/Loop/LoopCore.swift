@@ -139,6 +139,8 @@ package struct LoopCore: ~Copyable {
         }
         if services.executor.keySampler.isActive { tickKeySampler(now: now.boot) }
         if !relay.isIdle { relay.tick(now: now.boot, using: &services) }
+        clientEvictor.followData(
+            used: replicas.memory.node.used, of: replicas.memory.limit, now: now.boot, &services)
         clientEvictor.review(now: now.boot, &services)
         if !spareClients.isEmpty { spareClients.tick(now: now.boot, &services) }
         overload.tick(now: now.boot, &services)

@@ -16,6 +16,8 @@ package struct ClientBudget: Sendable {
     /// Once the oldest held client has waited this long, those in line are likely to stall too, and smaller requests no longer wait for all of them.
     static var longWaitMilliseconds: Int { 1000 }
     private static var leastPatienceMilliseconds: Int { 20 }
+    /// An admitted client that is silent for this long loses the room that was promised to it, so that stalled ones don't block the line.
+    private static var promiseMilliseconds: Int { 100 }
     /// How much longer a client may stall if the node holds its input, or if it may have taken a job.
     private static var leniency: Int { 5 }
 
@@ -67,13 +69,16 @@ package struct ClientBudget: Sendable {
         }
     }
 
+    private var ownLimit = Int.max
+    /// With what it has borrowed.
     private var limit = Int.max
     private var sparesLargest = true
     private var accounts: [Account] = []
     /// The sessions that had an account since the last review, oldest first.
     private(set) var holders: [SessionIndex] = []
     private var (requests, replies) = (Pool(), Pool())
-    private var wasSmallestAdmitted = false
+    /// Which end of a long line was admitted last.
+    private var turn = 0
 
     /// Whether only admitted clients' large requests are read.
     package private(set) var holdsRequests = false
@@ -87,7 +92,14 @@ package struct ClientBudget: Sendable {
 
     /// With `sparesLargest`, one request and one reply of any size lie outside the budget.
     package mutating func setLimit(_ byteCount: Int, sparesLargest: Bool) {
-        (limit, self.sparesLargest) = (byteCount, sparesLargest)
+        (ownLimit, limit, self.sparesLargest) = (byteCount, byteCount, sparesLargest)
+        compareWithLimit()
+    }
+
+    /// Raises an automatic limit towards `byteCount` by memory that the data leaves free.
+    package mutating func borrow(freeByteCount: Int, upTo byteCount: Int) {
+        guard sparesLargest, ownLimit < byteCount else { return }
+        limit = ownLimit + min(max(0, freeByteCount), byteCount - ownLimit)
         compareWithLimit()
     }
 
@@ -137,12 +149,12 @@ package struct ClientBudget: Sendable {
         compareWithLimit()
     }
 
-    /// Drops closed accounts, and admits a held request unless an admitted one is arriving: the oldest, or in a long line every other time the
-    /// smallest, and among equals the newest. All holders must be recorded first.
+    /// Drops closed accounts, and admits a held request unless an admitted one is arriving: the oldest, or in a long line by turns the
+    /// oldest, the smallest and the newest. All holders must be recorded first.
     mutating func review(now: Instant) {
         (requests.largestByteCount, replies.largestByteCount) = (0, 0)
         var (keptCount, admittedByteCount, promisedByteCount, isArriving) = (0, 0, 0, false)
-        var held: (oldest: SessionIndex, smallest: SessionIndex)?
+        var held: (oldest: SessionIndex, smallest: SessionIndex, newest: SessionIndex)?
         var largestAdmitted: (index: SessionIndex, byteCount: Int)?
         for position in holders.indices {
             let index = holders[position]
@@ -160,17 +172,18 @@ package struct ClientBudget: Sendable {
             replies.largestByteCount = max(replies.largestByteCount, account.use.replyByteCount)
             if account.isAdmitted, account.use.maySend {
                 admittedByteCount += account.use.requestByteCount
-                promisedByteCount += max(account.use.requestByteCount, account.expectedByteCount)
                 if account.use.requestByteCount > largestAdmitted?.byteCount ?? 0 {
                     largestAdmitted = (index, account.use.requestByteCount)
                 }
                 let silence = now.milliseconds(since: receivedAt)
                 if silence < Self.leastPatienceMilliseconds { isArriving = true }
+                let expected = silence < Self.promiseMilliseconds ? account.expectedByteCount : 0
+                promisedByteCount += max(account.use.requestByteCount, expected)
             } else if account.use.isHeld {
                 let smallest = held?.smallest ?? index
                 let isSmaller =
                     account.use.awaitedByteCount <= accounts[smallest.rawValue].use.awaitedByteCount
-                held = (held?.oldest ?? index, isSmaller ? index : smallest)
+                held = (held?.oldest ?? index, isSmaller ? index : smallest, index)
             }
         }
         holders.removeLast(holders.count - keptCount)
@@ -190,9 +203,11 @@ package struct ClientBudget: Sendable {
         guard let held, !isArriving, promisedByteCount <= limit / 2, waitingByteCount <= limit / 2
         else { return }
         let wait = now.milliseconds(since: accounts[held.oldest.rawValue].receivedAt ?? now)
-        wasSmallestAdmitted = !wasSmallestAdmitted && wait >= Self.longWaitMilliseconds
-        let next = wasSmallestAdmitted ? held.smallest : held.oldest
+        turn = wait >= Self.longWaitMilliseconds ? (turn + 1) % 3 : 0
+        let next = [held.oldest, held.smallest, held.newest][turn]
         (accounts[next.rawValue].isAdmitted, accounts[next.rawValue].receivedAt) = (true, now)
+        // It may read only when it has sent the rest, so its wait was no stall.
+        accounts[next.rawValue].deliveredAt = now
         // Capped, so that one slow sender of a huge request doesn't keep all others out.
         let use = accounts[next.rawValue].use
         accounts[next.rawValue].expectedByteCount = min(
@@ -224,9 +239,11 @@ package struct ClientBudget: Sendable {
         var closed: [(index: SessionIndex, byteCount: Int)] = []
         for (index, _) in stalled.sorted(by: { $0.since < $1.since }) {
             let use = accounts[index.rawValue].use
+            // A held request gets its turn, however long the line is.
+            let isInLine = use.isHeld && !accounts[index.rawValue].isAdmitted
             guard
                 holdsReplies && use.replyByteCount > Self.smallByteCount
-                    || holdsRequests && use.requestByteCount > Self.smallByteCount
+                    || holdsRequests && use.requestByteCount > Self.smallByteCount && !isInLine
             else { continue }
             closed.append((index, use.requestByteCount + use.replyByteCount))
             addDuplicates(release(index))

@@ -12,6 +12,7 @@ extension Connections {
         {
             sessions[index].arrivingByteCount = 0
         }
+        if sessions[index].unsentByteCount == 0 { sessions[index].pushedByteCount = 0 }
         var use = sessions[index].bufferUse
         if use.isHeld { use.awaitedByteCount = awaitedByteCount(of: index) }
         guard sessions[index].isBudgeted || !use.isSmall else { return }
