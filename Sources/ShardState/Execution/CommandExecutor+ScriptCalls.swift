@@ -6,71 +6,11 @@ import Primitives
 import RESP
 import Telemetry
 
-/// `redis.call`. All replicas execute the calls of a script that may write, reads included, so nothing here may depend on what
+/// The steps of `redis.call`. All replicas execute the calls of a script that may write, reads included, so nothing here may depend on what
 /// only one of them knows.
 extension CommandExecutor {
-    /// Does a command for a script, and returns how many units that took.
-    @inline(always)
-    mutating func call(
-        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: ReplicatedState,
-        _ context: inout ExecutionContext, into reply: inout ReplyWriter
-    ) -> Int {
-        script.callCount += 1
-        context.begin(
-            in: context.database, slot: context.slot ?? SlotID(0),
-            seed: SplitMix64.mix(script.seed &+ script.callCount))
-        let madeBefore = context.madeByteCount
-        let memoryBefore = context.scriptMemoryLeft &+ script.withheldByteCount
-        var workOfPermissions = 0
-        var frame = RequestFrame()
-        let row = parseCall(bytes, into: &frame)
-        let request = Request(bytes: bytes, frame: frame)
-        do throws(CommandError) {
-            guard let row, isCallable(row, request) else {
-                throw CommandError("ERR Unknown Redis command called from script")
-            }
-            try check(request, row, from: &script, on: machine, context, work: &workOfPermissions)
-            if !machine.checksOwnership {
-                try call(request, row, from: &script, on: machine, &context, into: &reply)
-            } else {
-                try discover(request, row, from: &script, on: machine, &context, into: &reply)
-            }
-            if script.isMeasured, !context.report.isSuspended {
-                calls.count(row, failed: reply.isError)
-            }
-            if scriptTrace.isOn, !context.report.isSuspended {
-                trace(request, row, from: &script, on: machine, in: context.database)
-            }
-        } catch {
-            reply.error(error.text)
-            if script.isMeasured, !context.report.isSuspended, let row { calls.rejected(row) }
-        }
-        if script.isMeasured, reply.isError, !context.report.isSuspended {
-            calls.caughtErrors.note(reply.errorBeginning)
-            script.hasSeenError = true
-        }
-        if context.report.isSuspended {
-            script.callCount -= 1
-            lua.suspendCall()
-        } else if script.canRollBack {
-            context.scriptMemoryLeft &-= context.madeByteCount &- madeBefore
-            lua.charge(
-                byteCount: context.scriptMemoryLeft < 0
-                    ? LuaEngine.beyondLimits
-                    : memoryBefore &- context.scriptMemoryLeft &- script.withheldByteCount)
-            // Other replicas may take another path from here, so none may wait for a grant.
-            if script.hasDiverged, context.scriptMemoryLeft >= 0 {
-                context.scriptMemoryLeft &+= script.withheldByteCount
-            }
-            if script.hasDiverged { script.withheldByteCount = 0 }
-        }
-        let work =
-            context.report.commonWork + context.madeByteCount - madeBefore + workOfPermissions
-        return Self.units(ofCall: frame.count, work: work)
-    }
-
     @inline(never)
-    private mutating func trace(
+    mutating func trace(
         _ call: borrowing Request, _ row: Int, from script: inout ScriptRun,
         on machine: ReplicatedState, in database: DatabaseID
     ) {
@@ -110,7 +50,7 @@ extension CommandExecutor {
 
     /// Makes a call under ``KeyDiscovery``.
     @inline(never)
-    private mutating func discover(
+    mutating func discover(
         _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
         on machine: ReplicatedState,
         _ context: inout ExecutionContext, into reply: inout ReplyWriter
@@ -206,7 +146,7 @@ extension CommandExecutor {
     }
 
     @inline(always)
-    private mutating func call(
+    mutating func call(
         _ request: borrowing Request, _ row: Int, from script: inout ScriptRun,
         on machine: ReplicatedState, _ context: inout ExecutionContext,
         into reply: inout ReplyWriter

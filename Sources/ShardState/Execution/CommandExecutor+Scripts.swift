@@ -443,6 +443,67 @@ extension CommandExecutor {
         return CommandError("ERR the script was ended when it had \(cause). \(outcome)")
     }
 
+    /// Executes a `redis.call`, and returns how many units that took.
+    ///
+    /// It is private so that LLVM inlines it into its only caller. `@inline(always)` would copy `context` for each call.
+    private mutating func call(
+        _ bytes: Span<UInt8>, from script: inout ScriptRun, on machine: ReplicatedState,
+        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+    ) -> Int {
+        script.callCount += 1
+        context.begin(
+            in: context.database, slot: context.slot ?? SlotID(0),
+            seed: SplitMix64.mix(script.seed &+ script.callCount))
+        let madeBefore = context.madeByteCount
+        let memoryBefore = context.scriptMemoryLeft &+ script.withheldByteCount
+        var workOfPermissions = 0
+        var frame = RequestFrame()
+        let row = parseCall(bytes, into: &frame)
+        let request = Request(bytes: bytes, frame: frame)
+        do throws(CommandError) {
+            guard let row, isCallable(row, request) else {
+                throw CommandError("ERR Unknown Redis command called from script")
+            }
+            try check(request, row, from: &script, on: machine, context, work: &workOfPermissions)
+            if !machine.checksOwnership {
+                try call(request, row, from: &script, on: machine, &context, into: &reply)
+            } else {
+                try discover(request, row, from: &script, on: machine, &context, into: &reply)
+            }
+            if script.isMeasured, !context.report.isSuspended {
+                calls.count(row, failed: reply.isError)
+            }
+            if scriptTrace.isOn, !context.report.isSuspended {
+                trace(request, row, from: &script, on: machine, in: context.database)
+            }
+        } catch {
+            reply.error(error.text)
+            if script.isMeasured, !context.report.isSuspended, let row { calls.rejected(row) }
+        }
+        if script.isMeasured, reply.isError, !context.report.isSuspended {
+            calls.caughtErrors.note(reply.errorBeginning)
+            script.hasSeenError = true
+        }
+        if context.report.isSuspended {
+            script.callCount -= 1
+            lua.suspendCall()
+        } else if script.canRollBack {
+            context.scriptMemoryLeft &-= context.madeByteCount &- madeBefore
+            lua.charge(
+                byteCount: context.scriptMemoryLeft < 0
+                    ? LuaEngine.beyondLimits
+                    : memoryBefore &- context.scriptMemoryLeft &- script.withheldByteCount)
+            // Other replicas may take another path from here, so none may wait for a grant.
+            if script.hasDiverged, context.scriptMemoryLeft >= 0 {
+                context.scriptMemoryLeft &+= script.withheldByteCount
+            }
+            if script.hasDiverged { script.withheldByteCount = 0 }
+        }
+        let work =
+            context.report.commonWork + context.madeByteCount - madeBefore + workOfPermissions
+        return Self.units(ofCall: frame.count, work: work)
+    }
+
     private func plantFault(in job: inout LuaEngine.Job) {
         if fault == .scriptLimitByClock {
             job.workLimit -= Int(present.wallMilliseconds.magnitude % 100) * job.workLimit / 200
