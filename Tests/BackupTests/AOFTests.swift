@@ -72,6 +72,10 @@ import Testing
             ["XADD s 1-1 a b", "XADD s MAXLEN = 1 LIMIT 100 IDMP p i 2-1 limit d"],
             ["XADD s 1-1 a b", "XADD s MAXLEN 1 2-1 limit d"]
         ),
+        (
+            ["XADD s IDMPAUTO p 1-1 a b", "XADD s IDMPAUTO p * a b", "XADD s * c d"],
+            ["XADD s 1-1 a b", "XADD s \(now)-0 c d"]
+        ),
         (["SET a 1", "MULTI", "SET a 2", "SET b 2"], ["SET a 1"]),
     ]
 

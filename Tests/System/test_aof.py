@@ -36,7 +36,7 @@ def killed_redis(*options, program="redis-server"):
 
 
 def raw_client(port, db=0):
-    client = redis.Redis("127.0.0.1", port, db=db, socket_timeout=120)
+    client = redis.Redis("127.0.0.1", port, db=db, socket_timeout=120, protocol=2)
     client.response_callbacks.clear()
     return client
 
@@ -165,7 +165,7 @@ def test_a_single_file_with_a_preamble_and_deadlines_that_have_passed(port):
 
 @pytest.mark.parametrize("parts, flags, reason", [
     ([log("SET a 1") + b"\0\0" + log("SET b 2")], "", "1.incr.aof is corrupt at byte 27"),
-    ([log("SET a 1", "TS.ADD t 1 1")], "", '"TS.ADD" at byte 27'),
+    ([log("SET a 1", "TS.ADD t 1 1")], "", "'TS.ADD' at byte 27"),
     ([log("SET a 1", "SET b 2")[:-1], log("SET c 3")], "", "continues in another file"),
     ([log("SET a 1", "SET b 2")[:-1]], "--aof-load-truncated no", "at byte 27, and aof-load-truncated is no"),
     ([log("SET a 1")], "--appendfilename other.aof", "has no AOF manifest"),

@@ -155,7 +155,7 @@ final class AOFReplay {
                 let words = try rewrite?.apply(
                     to: request, now: present, dropsProducer: &hasDroppedProducers)
             else { return try execute(body, request, at: Self.frozenTime) }
-            try run(words)
+            if !words.isEmpty { try run(words) }
         case .timedWrite(let body, let keyIndex):
             let deadline = exchangeDeadline(of: request[keyIndex], with: Keyspace.noDeadline)
             try execute(body, request, at: present)

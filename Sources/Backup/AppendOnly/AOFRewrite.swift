@@ -34,7 +34,7 @@ enum AOFRewrite {
         }
     }
 
-    /// Returns the words to run instead, or `nil`. The request must have its command's arity.
+    /// Returns the words to run instead, which may be none, or `nil`. The request must have its command's arity.
     ///
     /// - Throws: When a TTL is no number in range.
     func apply(to request: borrowing Request, now: Int64, dropsProducer: inout Bool)
@@ -76,7 +76,7 @@ enum AOFRewrite {
             words = request.allWords + [Array("absttl".utf8)]
             words[2] = try absolute(request[2], 1)
         case .streamOptions:
-            return Self.withoutLoggedOptions(request, dropsProducer: &dropsProducer)
+            return Self.withoutLoggedOptions(request, now: now, dropsProducer: &dropsProducer)
         }
         return words
     }
@@ -93,14 +93,15 @@ enum AOFRewrite {
         return nil
     }
 
-    /// An approximate trim is logged as an exact one, with a `LIMIT` that no longer applies. `IDMP` is logged with the ID that it led to.
+    /// An approximate trim is logged as an exact one, with a `LIMIT` that no longer applies. `IDMP` is logged with the ID that it led to,
+    /// or with `*` if the entry was a duplicate.
     private static func withoutLoggedOptions(
-        _ request: borrowing Request, dropsProducer: inout Bool
+        _ request: borrowing Request, now: Int64, dropsProducer: inout Bool
     )
         -> [[UInt8]]?
     {
         var dropped: [Range<Int>] = []
-        var index = 2
+        var (index, isIdempotent) = (2, false)
         // The options end at the entry's ID.
         while index + 1 < request.count {
             let word = request[index]
@@ -113,7 +114,12 @@ enum AOFRewrite {
             } else if word.equalsIgnoringCase("idmp") || word.equalsIgnoringCase("idmpauto") {
                 count = word.count == 4 ? 3 : 2
                 dropped.append(index..<index + count)
-                dropsProducer = true
+                (dropsProducer, isIdempotent) = (true, true)
+            } else if word.is("*") {
+                if isIdempotent { return [] }
+                var words = request.allWords
+                words[index] = Array("\(now)-*".utf8)
+                return words
             } else if word.isEmpty || word[0] <= UInt8(ascii: "9") {
                 break
             }

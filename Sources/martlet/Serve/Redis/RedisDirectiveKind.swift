@@ -46,7 +46,6 @@ enum RedisDirectiveKind {
             .refused(alternative: "listen.sentinel on the nodes (docs/sentinel.md)", harmless: [])
         case "databases":
             .refused(alternative: "at most 16 databases", harmless: (1...16).map { "\($0)" })
-        case "aof-load-truncated": .special
         case "hold-level": .refused(alternative: "CONFIG SET hold-level", harmless: [])
         case "tls-mode": .refused(alternative: "tls.mode or tls-port", harmless: [])
         case "tls-auth-clients-user":
@@ -76,7 +75,7 @@ enum RedisDirectiveKind {
     private static let specialNames = words(
         """
         aclfile appenddirname appendfilename appendfsync appendonly bind dbfilename dir include logfile loglevel port
-        daemonize loadmodule pidfile rename-command
+        aof-load-truncated daemonize loadmodule pidfile rename-command
         protected-mode requirepass save tls-port unixsocket unixsocketperm user
         """)
 
