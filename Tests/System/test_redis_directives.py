@@ -137,7 +137,7 @@ def test_one_node_disables_a_command_on_all_nodes_and_proxies(port):
           running(f"proxy {shared} --listen.plain 127.0.0.1:{port + 3}", until="proxy is ready")):
         for number in range(4):
             with first_client(port + number) as client:
-                wait_until(lambda: client.run("DEL", "other").startswith(b"-ERR unknown"), 30, "DEL is disabled")  # noqa: B023
+                wait_until(lambda: client.run("DEL", "other").startswith(b"-ERR unknown"), 30, "DEL is disabled")
                 assert_disabled(client)
         with first_client(port + 3) as client:
             assert b"a proxy" in client.run("SHUTDOWN")
@@ -220,7 +220,7 @@ def test_a_node_takes_over_under_the_unit_of_debian(port):
         manager.bind("notify")
         manager.setblocking(False)
         words = f"redis-server --port {port} --dir data --daemonize yes --supervised systemd --pidfile node.pid".split()
-        process = subprocess.Popen([harness.MARTLET, *words], preexec_fn=kill_on_setpriority,  # noqa: PLW1509
+        process = subprocess.Popen([harness.MARTLET, *words], preexec_fn=kill_on_setpriority,
                                    env=os.environ | SMALL | {"NOTIFY_SOCKET": "notify", "INVOCATION_ID": "0" * 32})
 
         def notice():
