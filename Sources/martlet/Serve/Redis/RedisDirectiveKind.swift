@@ -46,6 +46,7 @@ enum RedisDirectiveKind {
             .refused(alternative: "listen.sentinel on the nodes (docs/sentinel.md)", harmless: [])
         case "databases":
             .refused(alternative: "at most 16 databases", harmless: (1...16).map { "\($0)" })
+        case "aof-load-truncated": .special
         case "hold-level": .refused(alternative: "CONFIG SET hold-level", harmless: [])
         case "tls-mode": .refused(alternative: "tls.mode or tls-port", harmless: [])
         case "tls-auth-clients-user":
