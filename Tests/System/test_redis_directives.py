@@ -161,9 +161,10 @@ def test_a_start_script_runs_a_daemon_and_restarts_it(port):
             assert status == 0, text
             pids.append(int(Path("node.pid").read_text()))
             assert os.getsid(pids[-1]) == pids[-1]
+            with first_client(port) as client:
+                assert client.run("INCR", "starts") == b":%d\r\n" % count
             status, text = run(line)
             assert status == 73 and int(Path("node.pid").read_text()) == pids[-1], text
-            assert connect(port).incr("starts") == count
             connect(port).shutdown(nosave=True)
             assert not Path("node.pid").exists() and not Path("dump.rdb").exists()
     finally:

@@ -93,7 +93,7 @@ def test_one_obstacle_is_named(flags, expected):
 
 
 @pytest.mark.parametrize("text, status, expected", [
-    (CACHE, 0, "applied: maxmemory, maxmemory-policy"),
+    (CACHE, 0, "applied: bind, maxmemory, maxmemory-policy"),
     (QUEUE, 0, "applied: appendfsync, requirepass, user"),
     (HARDENED, 78, "redis.conf:3: rename-command"),
     ("port 6379\nrequirepass\ns3cret\n", 78, "redis.conf:3: found an unknown directive"),

@@ -248,7 +248,7 @@ extension LoopCore {
             return CommandError(
                 "ERR SELECT of another database can't be queued while database 0 is sharded"
             )
-        case .save: return CommandError("ERR Command not allowed inside a transaction")
+        case .save, .shutdown: return CommandError("ERR Command not allowed inside a transaction")
         case .flushall, .flushdb, .dbsize, .keys, .scan, .randomkey:
             if isStandaloneClient,
                 let rule = services.cluster.spreadRules.prefix(overlapping: Span())

@@ -4,7 +4,7 @@ import Glibc
 
 /// The background process of `daemonize yes`.
 ///
-/// The foreground process waits until the node listens, so that its exit status and standard error report a failed start.
+/// The foreground process waits until the node serves, so that its exit status and standard error report a failed start.
 struct Daemon {
     /// The foreground process waits for one byte on this socket.
     private let channel: Int32

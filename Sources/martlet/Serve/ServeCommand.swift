@@ -194,12 +194,11 @@ private struct NodeServer {
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(
             "node \(label) started: peer \(runtime.listeners.peer), admin \(admin.address)")
-        let watch = Task(executorPreference: source.tasks) { [progressLog] in
-            await logReadiness(of: runtime, label, source, progressLog)
-        }
         let pidFile = redis.pidPath.flatMap(writePIDFile)
         defer { pidFile?.remove() }
-        daemon?.detach()
+        let watch = Task(executorPreference: source.tasks) { [progressLog] in
+            await logReadiness(of: runtime, label, source, progressLog, daemon: daemon)
+        }
         ServiceManager.notifyReady()
         let reason = runtime.run()
         watch.cancel()
@@ -235,11 +234,14 @@ private struct NodeServer {
         }
     }
 
-    /// Says when the node is ready, and later if it isn't for a while.
+    /// Says when the node is ready, also to a daemon's foreground process, and later if it isn't for a while.
     private func logReadiness(
         of runtime: NodeRuntime, _ label: String, _ source: RuntimeStatusSource,
-        _ progressLog: ProgressLog
+        _ progressLog: ProgressLog, daemon: Daemon?
     ) async {
+        var daemon = daemon
+        // A start script's next command must not get `LOADING`. But it may be the one that starts the node's peers.
+        let detachAt = ContinuousClock.now + .seconds(settings.cluster.seeds.isEmpty ? 10 : 0)
         var log = ReadinessLog()
         var progressLog = progressLog
         var skipCount = 0
@@ -282,6 +284,7 @@ private struct NodeServer {
                 case nil: break
                 }
             }
+            if log.hasBeenReady || .now >= detachAt { daemon.take()?.detach() }
             await source.tasks.sleep(milliseconds: log.hasBeenReady ? 1000 : 50)
         }
     }
