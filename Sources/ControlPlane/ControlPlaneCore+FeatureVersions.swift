@@ -34,7 +34,7 @@ extension ControlPlaneCore {
                 commonFeatureVersion(with: $0.node) == FeatureVersion.first
             })
         else { return }
-        let isHeld = metadata.parameters["hold-level"] == "yes"
+        let isHeld = settings.holdsFeatureVersion || metadata.parameters["hold-level"] == "yes"
         var changes: [NodeFeatureVersion] = []
         for (node, record) in metadata.nodes {
             guard let featureVersion = commonFeatureVersion(with: node),

@@ -71,6 +71,8 @@ package struct ControlPlaneSettings: Sendable {
 
     /// The highest feature version that the node knows. The simulator has older releases.
     package var featureVersion = FeatureVersion.newest
+    /// Whether the node acts as if `hold-level` were set.
+    package var holdsFeatureVersion = false
     /// A planted bug, for tests of the tests.
     package var fault: NodeFault?
 

@@ -85,6 +85,10 @@ package struct LoopSettings: Sendable {
     package var password: Explicit<[UInt8]?>
     /// Whether the user `default` goes by the settings, whatever the metadata has.
     package var unlocksDefaultUser: Bool
+    /// Parameters for which the settings or defaults apply, whatever the metadata has.
+    package var ignoredParameters: Set<String> = []
+    /// Whether clients may use the commands that `rename-command` has disabled.
+    package var ignoresDisabledCommands = false
     /// How long requests wait after the start for the metadata to catch up (``UserKnowledge``).
     package var userPatienceMilliseconds = 0
     /// Gives so many bytes that nobody can guess, for `ACL GENPASS` alone.

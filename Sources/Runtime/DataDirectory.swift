@@ -3,7 +3,7 @@ import Glibc
 import Journal
 import Primitives
 
-/// A node's data directory, which no other process uses while this object lives.
+/// A node's data directory, which no other process uses while this object lives. ``NodeFiles`` must list every file.
 ///
 /// ```
 /// LOCK             locked; holds the process id

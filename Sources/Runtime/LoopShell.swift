@@ -114,7 +114,7 @@ final class LoopShell {
         self.core = core
         servingLoopCount = context.loopCount
         secrets = context.secrets
-        if !context.configuration.declared.users.isEmpty { self.core.noteDeclaredUsers() }
+        if context.configuration.declared?.users.isEmpty == false { self.core.noteDeclaredUsers() }
     }
 
     deinit { reference?.shell = nil }

@@ -133,6 +133,7 @@ struct LoopThread: Sendable {
             addresses: listeners.advertised(configuration.advertised))
         settings.bootstrapsAlone = configuration.bootstrapsAlone
         settings.mayHaveLostData = configuration.mayHaveLostData
+        settings.holdsFeatureVersion = configuration.holdsFeatureVersion
         settings.dataDirectory = context.directory.path
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
@@ -169,6 +170,8 @@ struct LoopThread: Sendable {
         settings.serverCommit = configuration.serverCommit
         settings.host = context.host
         settings.rdbLocation = configuration.rdbLocation
+        settings.ignoredParameters = configuration.ignoredParameters
+        settings.ignoresDisabledCommands = configuration.ignoresDisabledCommands
         settings.preparesScripts = true
         // Much address space is mapped and never used.
         settings.processByteLimit = min(

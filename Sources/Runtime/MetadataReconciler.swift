@@ -49,7 +49,8 @@ struct MetadataReconciler {
 
     /// Returns `nil` if neither this start nor the previous one declares anything.
     init?(_ configuration: NodeConfiguration, directory: String) throws(SystemError) {
-        let (declared, settings) = (configuration.declared, configuration.settings)
+        guard let declared = configuration.declared else { return nil }
+        let settings = configuration.settings
         path = directory + "/declared"
         let stored = try FileSystem.exists(path) ? try FileSystem.read(path) : []
         let former = String(decoding: stored, as: UTF8.self).split(separator: "\n").map(String.init)

@@ -37,8 +37,13 @@ package struct NodeConfiguration: Sendable {
         { _, _, _ in
             .failed("this node has no exporter")
         }
-    /// Stored in the cluster metadata before the first client is served.
-    package var declared = DeclaredMetadata()
+    /// Stored in the cluster metadata before the first client is served. `nil` leaves that of the previous start in place.
+    package var declared: DeclaredMetadata? = DeclaredMetadata()
+    /// See ``LoopSettings/ignoredParameters``.
+    package var ignoredParameters: Set<String> = []
+    package var ignoresDisabledCommands = false
+    /// Whether the node acts as if `hold-level` were set.
+    package var holdsFeatureVersion = false
     /// Whether a new node without seeds becomes a cluster of its own.
     package var bootstrapsAlone = true
     /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.

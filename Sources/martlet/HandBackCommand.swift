@@ -14,8 +14,9 @@ struct HandBackCommand: ParsableCommand {
         abstract: "Convert a stopped standalone node's directory for Redis or Valkey.",
         usage: "martlet hand-back [FILE] [--format FORMAT] [--with-json] [--allow-loss] [FLAGS]",
         discussion: """
-            Pass the configuration file and the flags that the node ran with. The command writes the data as an RDB \
-            file and as an AOF, so that Redis 7.0 or later loads it with or without appendonly. It moves Redis's \
+            Stop the node and Redis first. Pass the configuration file and the flags that the node ran with. \
+            The command writes the data as an RDB file \
+            and as an AOF, so that Redis 7.0 or later loads it with or without appendonly. It moves Redis's \
             older files and the node's own into before-hand-back.N, and deletes nothing.
 
             If Redis can't hold some keys, nothing is replaced, and the exit status is 65.
@@ -45,7 +46,7 @@ struct HandBackCommand: ParsableCommand {
     func run(_ invocation: Invocation) throws {
         let configuration: ServeConfiguration
         do throws(SettingsError) {
-            // None of the configured ports is opened, so they need no password.
+            // No client is served on the configured ports, so they need no password.
             configuration = try ServeConfiguration(
                 file: config, environment: Array(ProcessInfo.processInfo.environment),
                 flags: settings.filter { $0 != "--insecure" } + ["--security.insecure=true"],

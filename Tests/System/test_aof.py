@@ -3,7 +3,9 @@ import contextlib
 import os
 import random
 import signal
+import socket
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 
@@ -219,6 +221,83 @@ def test_a_hand_back_refuses_losses_and_finishes_after_an_interruption(port):
     with running(f"redis-server {flags}"):
         assert connect(port, password="s3cret").httl("h", "f")[0] > 0
     assert "as redis-7.4" in run(f"hand-back {flags}")[1]
+
+
+def test_a_hand_back_ignores_stored_limits_and_keeps_directives(port):
+    flags = f"--port {port} --dir data --node.loops 1 --maxmemory-databases 0:noeviction --timeout 900 --rename-command INFO '' --rename-command CLUSTER ''"
+    with running(f"redis-server {flags}"):
+        client = connect(port)
+        client.eval("for i = 1, 2000 do redis.call('SET', i, string.rep('x', 2000)) end", 0)
+        assert client.execute_command("JSON.SET j $ 1") and client.execute_command("CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru")
+    declared = Path("data/declared").read_text()
+    assert run(f"hand-back {flags}")[0] == 65 and Path("data/declared").read_text() == declared
+    assert "exported 2001 keys" in run(f"hand-back {flags} --with-json")[1]
+
+
+def test_a_hand_back_writes_only_what_the_former_redis_loads(port):
+    with killed_redis("--dbfilename", "app.rdb") as source:
+        assert connect(source).set("key", "old") and connect(source).save()
+    common = f"--port {port} --dir data --node.loops 1"
+    flags = f"{common} --dbfilename app.rdb --journal.retention 1h"
+    with running(f"redis-server {flags} --databases 2"):
+        client = connect(port, db=5)
+        assert client.execute_command("HSETEX h EX 9000 FIELDS 1 f v") and client.save()
+        wait_until(Path("data/history-start").exists, 60, "the history begins")
+    for line, expected, reason in [(common, 78, "--dbfilename app.rdb"), (f"{flags} --allow-loss", 65, "--databases 6"),
+                                   (f"{flags} --databases 6", 65, "redis-7.0 does not")]:
+        status, text = run(f"hand-back {line}")
+        assert status == expected and reason in text, text
+    assert run(f"hand-back {flags} --databases 6 --allow-loss")[0] == 0
+    assert sorted(os.listdir("data")) == ["app.rdb", "appendonlydir", "before-hand-back.1"]
+
+
+def test_nothing_changes_beside_a_running_server(port):
+    write_parts(log("SET a 1"))
+    flags = f"--port {port} --dir data --node.loops 1 --appendonly yes"
+    before = files_of("data")
+    with socket.create_server(("127.0.0.1", port)):
+        status, text = run(f"redis-server {flags}")
+    assert status == 69 and files_of("data") == before, text
+    with running(f"redis-server {flags}"):
+        pass
+    before = files_of("data")
+    Path("pid").write_text(f"{os.getpid()}\n")
+    with socket.create_server(("127.0.0.1", port)):
+        outcomes = [run(f"hand-back {flags}")]
+    with socket.create_server("socket", family=socket.AF_UNIX):
+        outcomes += [run(f"hand-back {flags} {flag}") for flag in ("--pidfile ../pid", "--unixsocket ../socket")]
+    assert all(status == 73 and "Stop Redis" in text for status, text in outcomes) and files_of("data") == before, outcomes
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs two users")
+def test_files_of_root_neither_appear_nor_get_lost(port, monkeypatch):
+    with tempfile.TemporaryDirectory() as directory:
+        monkeypatch.chdir(directory)
+        Path("data").mkdir()
+        with killed_redis(*AOF) as source:
+            assert connect(source).set("key", "old") and connect(source).save()
+        for path in (".", "data"):
+            os.chown(path, 999, 999)
+        flags = f"--port {port} --dir data --node.loops 1 --appendonly yes"
+        user = {"user": 999, "group": 999, "extra_groups": [], "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        command = [harness.MARTLET, "redis-server", *flags.split()]
+        done = subprocess.run(command, timeout=30, **user)
+        assert done.returncode == 73 and "chown -R" in done.stdout, done.stdout
+        os.chown(MANIFEST, 999, 999)
+        with subprocess.Popen(command, **user) as process:
+            is_ready = any("Ready to accept" in line for line in process.stdout)
+            process.kill()
+        assert is_ready
+
+        def redis_files():
+            return Path("data/dump.rdb").read_bytes(), files_of(MANIFEST.parent), {path for path in Path("data").rglob("*") if path.stat().st_uid == 0}
+
+        before = redis_files()
+        status, text = run(f"hand-back {flags}")
+        assert status == 73 and "rename" in text and redis_files() == before and not list(Path("data").glob("*hand-back*")), text
+        os.chown(MANIFEST.parent, 999, 999)
+        assert run(f"hand-back {flags}")[0] == 0
+        assert Path("data/dump.rdb").stat().st_uid == 999 and Path("data/before-hand-back.1/dump.rdb").read_bytes() == before[0]
 
 
 def test_import_reads_an_aof(port):

@@ -204,6 +204,38 @@ def test_a_failed_save_cancels_the_shutdown_unless_forced(port):
         assert process.wait(120) == 0 and Path("notes").read_text() == "no RDB file"
 
 
+def test_a_failed_shutdown_keeps_the_pause_of_an_operator(port):
+    with running(f"redis-server --port {port} --node.loops 1 --dbfilename notes"), first_client(port) as client:
+        Path("notes").write_text("no RDB file")
+        assert client.run("CLIENT", "PAUSE", "600000", "WRITE") == b"+OK\r\n"
+        assert client.run("SHUTDOWN", "SAVE").startswith(b"-ERR Errors trying to SHUTDOWN")
+        with socket.create_connection(("127.0.0.1", port), 120) as writer:
+            writer.sendall(b"SET key value\r\n")
+            wait_until(lambda: b"blocked_clients:1" in client.run("INFO", "clients"), 30, "the write is held back")
+            assert not connect(port).exists("key") and connect(port).client_unpause()
+            assert writer.recv(5) == b"+OK\r\n"
+
+
+def test_an_include_without_a_match_warns():
+    Path("redis.conf").write_text("include missing/*.conf\n")
+    status, text = run("redis-server redis.conf --check")
+    assert status == 0 and 'redis.conf:1: include: no file matches "missing/*.conf"' in text, text
+
+
+@pytest.mark.parametrize("line, variables, claims", [
+    ("serve", {}, True), ("redis-server --dir /data/sub", {}, True), ("other.conf --dir .", {}, True), ("serve --check", {}, False),
+    ("--dir /other", {}, False), ("other.conf", {}, False), ("serve --node.data-dir=/other", {}, False), ("serve", {"MARTLET_NODE_DATA_DIR": "/other"}, False),
+])
+def test_the_image_claims_only_a_directory_that_it_uses(line, variables, claims):
+    Path("other.conf").write_text('dir "/other"')
+    for name in ("claim-data", "martlet"):
+        Path(name).write_text(f"#!/bin/sh\necho {name}\n")
+        Path(name).chmod(0o755)
+    script = (harness.ROOT / "deploy/entrypoint").read_text().replace("/usr/local/libexec", ".").replace("-w /data", "-w missing")
+    text = subprocess.check_output(["/bin/sh", "-c", script, "entrypoint", *line.split()], text=True, env={"PATH": "."} | variables, timeout=120)
+    assert text.split() == ["claim-data"] * claims + ["martlet"]
+
+
 def kill_on_setpriority():
     """Installs the part of the filter of Debian's unit that concerns a node."""
     number = {"x86_64": 141, "aarch64": 140}[platform.machine()]

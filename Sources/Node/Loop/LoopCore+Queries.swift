@@ -69,8 +69,10 @@ extension LoopCore {
             result = .done
         case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
         case .shutdown(.pauseWrites):
-            let end = now.boot.advanced(milliseconds: shutdownPauseMilliseconds)
-            services.connections.pause.begin(.writes, until: end, now: now.boot)
+            services.connections.pause.beginShutdown()
+            result = .done
+        case .shutdown(.resumeWrites):
+            services.connections.pause.abandonShutdown()
             result = .done
         case .shutdown(.save): return requestRDBSave(.foreground, number, now: now)
         case .shutdown(.stop): result = .done
@@ -111,7 +113,7 @@ extension LoopCore {
         case .pause(let kind, let end):
             services.connections.pause.begin(kind, until: end, now: now.boot)
             result = .done
-        case .unpause, .shutdown(.resumeWrites):
+        case .unpause:
             services.connections.pause.cancel()
             result = .done
         case .clusterPause(let notice): result = .pause(apply(notice, now: now))
@@ -564,6 +566,3 @@ extension LoopCore {
         }
     }
 }
-
-/// Longer than any save.
-private var shutdownPauseMilliseconds: Int { 86_400_000 }

@@ -113,8 +113,10 @@ struct AccessControl {
     mutating func followMetadata(_ services: inout LoopServices) -> Bool {
         var newest = services.cluster.metadata
         if let recovered, recovered.epoch > newest.epoch { newest = recovered }
-        guard users.follow(newest.users, disabled: DisabledCommandsMarker.commands(in: newest))
-        else { return false }
+        let disabled =
+            services.settings.ignoresDisabledCommands
+            ? DisabledCommands() : DisabledCommandsMarker.commands(in: newest)
+        guard users.follow(newest.users, disabled: disabled) else { return false }
         noteRestrictions(&services)
         return true
     }

@@ -30,7 +30,7 @@ struct EffectiveParameters {
         // As in Redis: the limit that is in force, not the one that was asked for.
         if parameter.name == "maxclients" { return "\(clientLimit)" }
         if let value = tls.value(ofParameter: parameter.name) { return value }
-        if parameter.isStored,
+        if parameter.isStored, !settings.ignoredParameters.contains(parameter.name),
             let value = cluster.metadata.parameters[parameter.storedName]
         {
             if case .eventClasses = parameter.kind { return EventClasses.shown(value) }
@@ -120,7 +120,9 @@ struct EffectiveParameters {
     }
 
     private func number(_ name: String) -> Int {
-        cluster.metadata.number(ofParameter: name) ?? Int(value(ofParameter: name)) ?? 0
+        let isIgnored = settings.ignoredParameters.contains(name)
+        let stored = isIgnored ? nil : cluster.metadata.number(ofParameter: name)
+        return stored ?? Int(value(ofParameter: name)) ?? 0
     }
 
     private var evictionRules: EvictionRules {

@@ -15,7 +15,19 @@ package struct ClientPause: Sendable {
     package private(set) var kind: PauseKind?
     private(set) var end = Instant.zero
 
+    /// The `SHUTDOWN SAVE` commands that hold back writes, independently of `CLIENT PAUSE` and `CLIENT UNPAUSE`.
+    private var shutdownCount = 0
+
     package init() {}
+
+    var isActive: Bool { kind != nil || shutdownCount > 0 }
+
+    package mutating func beginShutdown() { shutdownCount += 1 }
+
+    package mutating func abandonShutdown() {
+        assert(shutdownCount > 0, "no shutdown has begun")
+        shutdownCount -= 1
+    }
 
     /// Begins a pause, or makes the present one longer or wider.
     package mutating func begin(_ kind: PauseKind, until end: Instant, now: Instant) {
@@ -24,10 +36,11 @@ package struct ClientPause: Sendable {
         self.end = max(self.end, end)
     }
 
-    package mutating func cancel() { self = ClientPause() }
+    package mutating func cancel() { (kind, end) = (nil, .zero) }
 
     /// Whether the pause is of the kind `least`, or a wider one, and not over.
     package func holdsBack(_ least: PauseKind, now: Instant) -> Bool {
+        if shutdownCount > 0, least <= .writes { return true }
         guard let kind, now < end else { return false }
         return kind >= least
     }

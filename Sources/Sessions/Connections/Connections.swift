@@ -84,7 +84,7 @@ package struct Connections: ~Copyable {
     /// Whether any client is told another role than `master`.
     package var mayActAsReplica: Bool { replicaPortClientCount > 0 || isolation != nil }
 
-    package var mayBePaused: Bool { pause.kind != nil || clusterPause.isActive }
+    package var mayBePaused: Bool { pause.isActive || clusterPause.isActive }
 
     /// Whether either pause is of the kind `least`, or a wider one.
     package func isPaused(_ least: PauseKind, now: Instant) -> Bool {

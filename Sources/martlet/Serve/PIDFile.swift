@@ -18,6 +18,15 @@ struct PIDFile {
         }
     }
 
+    /// The other process that the file at `path` names, if that still runs.
+    static func runningProcess(at path: String) -> pid_t? {
+        guard let bytes = try? FileSystem.read(path),
+            let process = pid_t(String(decoding: bytes.prefix { $0 != 0x0A }, as: UTF8.self)),
+            process > 0, process != getpid()
+        else { return nil }
+        return kill(process, 0) == 0 || errno == EPERM ? process : nil
+    }
+
     /// Leaves the file if another process has written it since.
     func remove() {
         if (try? FileSystem.read(path)) == contents { try? FileSystem.remove(path) }

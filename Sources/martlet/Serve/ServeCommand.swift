@@ -190,6 +190,7 @@ private struct NodeServer {
         } catch {
             throw failure(ProcessStatus(error), error.description)
         }
+        redisData.recordLayout(log: log)
         let source = try attach(runtime, to: admin, credentials, reload: reload)
         let label = runtime.nodeID.label(named: settings.nodeName)
         logger.info(

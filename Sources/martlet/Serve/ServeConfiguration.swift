@@ -13,6 +13,13 @@ struct ServeConfiguration: Sendable {
     /// Where that Redis would save; `nil` for a node with only Martlet's own settings and no RDB file.
     let rdbLocation: RDBLocation?
 
+    /// The addresses of the standalone port, where Redis would listen.
+    var plainListeners: [(name: String, address: Address)] {
+        guard let first = settings.plainListen else { return [] }
+        let others = redis.settings.otherHosts.map { Address(host: $0.host, port: first.port) }
+        return ([first] + others).map { (name: "plain", address: $0) }
+    }
+
     init(
         file: String?, environment: [(key: String, value: String)], flags: [String],
         _ invocation: Invocation
@@ -32,7 +39,7 @@ struct ServeConfiguration: Sendable {
             ])
         }
         for flag in invocation.redisFlags { reader.read(flag: flag) }
-        var redis = RedisTranslation(reader.directives)
+        var redis = RedisTranslation(reader.directives, warnings: reader.warnings)
         let problems = reader.problems + redis.problems
         guard problems.isEmpty else { throw SettingsError(problems) }
 

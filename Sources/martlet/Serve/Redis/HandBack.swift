@@ -5,6 +5,7 @@ import FoundationEssentials
 import Glibc
 import Primitives
 import RDB
+import Runtime
 import Settings
 import Topology
 
@@ -15,67 +16,110 @@ import Topology
 struct HandBack {
     private static let markerName = "hand-back-incomplete"
     private static let archivePrefix = "before-hand-back."
-    /// Besides `journal-N`, and without suffixes such as `.tmp`.
-    private static let nodeFileNames = [
-        "LOCK", "copy-marker", "crashes", "declared", "election-timeout", "identity", "layout",
-        "rdb-fingerprint", "redis-files",
-    ]
 
     private let configuration: ServeConfiguration
     private let dataDirectory: String
-    private let rdbPath: String
-    private let aofPath: String
+    private let layout: RedisLayout
+
+    private var rdbPath: String { layout.rdbPath }
+    private var aofPath: String { layout.aofPath }
+
+    /// The newest format that the former server is known to load.
+    var formerFormat: RDBFormat { layout.format ?? .redis70 }
 
     init(_ configuration: ServeConfiguration) {
         self.configuration = configuration
         dataDirectory = configuration.settings.dataDirectory
-        let directory = configuration.redisDirectories.last ?? dataDirectory
-        rdbPath = directory + "/" + configuration.redis.rdbName
-        aofPath = directory + "/" + configuration.redis.aofDirectoryName
+        layout = RedisLayout(configuration)
     }
 
     static func isIncomplete(in dataDirectory: String) -> Bool {
         FileManager.default.fileExists(atPath: dataDirectory + "/" + markerName)
     }
 
-    /// The newest format that the server which wrote the directory's files is known to load.
-    var formerFormat: RDBFormat {
-        let aof = try? AppendOnlyFiles(aofPath, name: configuration.redis.aofName)
-        for path in (aof?.parts.prefix(1) ?? []) + [rdbPath] {
-            if let header = try? File(path, O_RDONLY | O_NONBLOCK).read(9, at: 0),
-                let format = RDBFormat(loadedByWriterOf: header)
-            {
-                return format
-            }
-        }
-        return .redis70
-    }
-
     /// Exports the data, and replaces the files unless `accept` throws. After an interruption it finishes the earlier run.
     func run(_ options: Exporter.Options, accept: (ExportSummary) throws -> Void) throws {
         let markerPath = dataDirectory + "/" + Self.markerName
-        if !Self.isIncomplete(in: dataDirectory) { try checkIsStandalone() }
+        if !Self.isIncomplete(in: dataDirectory) {
+            try checkIsStandalone()
+            try layout.checkMatchesRecord()
+            try checkNoServerRuns()
+        }
+        try becomeOwner()
         try PrivateNode.locking(dataDirectory) {
             if !Self.isIncomplete(in: dataDirectory) {
                 let former = try RedisData(configuration, bootstrapsAlone: true).formerFiles()
                 try checkIsReplaceable()
                 let log: CredentialWatch.Log = { Console.error("martlet: \($1)") }
-                try PrivateNode.run(configuration.settings, log: log) { node in
+                try PrivateNode.run(configuration.settings, holdsFeatureVersion: true, log: log) {
+                    node in
                     let archive = unusedArchiveName()
                     try export(from: node, options, accept: accept, replacing: former, archive)
                     try FileSystem.replace(markerPath, with: Array(archive.utf8))
                 }
             }
             let archive = String(decoding: try FileSystem.read(markerPath), as: UTF8.self)
-            for name in try FileSystem.names(in: dataDirectory) where isNodeFile(name) {
-                _ = try move(dataDirectory + "/" + name, to: archive)
+            for name in try FileSystem.names(in: dataDirectory) where NodeFiles.contains(name) {
+                let path = dataDirectory + "/" + name
+                try FileSystem.renameDurably(path, to: Self.prepare(archive, for: path))
             }
             try FileSystem.remove(markerPath)
             try File(dataDirectory, O_RDONLY).sync()
             Console.print(
                 "moved the node's files to \(dataDirectory)/\(archive), which you can delete once Redis runs"
             )
+            Console.print(
+                "start Redis now. If one is running already, end it with SHUTDOWN NOSAVE: its save would overwrite the data"
+            )
         }
+    }
+
+    /// Files that root creates would be unusable for the node and for Redis.
+    private func becomeOwner() throws {
+        guard geteuid() == 0 else { return }
+        // The node may have used a directory of root through its group.
+        for path in [dataDirectory, dataDirectory + "/identity"] {
+            var facts = stat()
+            guard unsafe stat(path, &facts) == 0, facts.st_uid != 0 else { continue }
+            let groups: [gid_t] = [facts.st_gid]
+            guard unsafe setgroups(groups.count, groups) == 0, setgid(facts.st_gid) == 0,
+                setuid(facts.st_uid) == 0
+            else { throw SystemError.last("switch to the owner of \(path)") }
+            return
+        }
+    }
+
+    /// A running Redis would overwrite the new files with its older data.
+    private func checkNoServerRuns() throws(CommandFailure) {
+        func refusal(_ sign: String) -> CommandFailure {
+            CommandFailure(.directory, "\(sign). Stop Redis and the node first")
+        }
+        do throws(StartError) {
+            try ListenerProbe.check(configuration.plainListeners, socketPath: nil)
+        } catch {
+            guard case .portTaken(_, let address) = error else {
+                throw CommandFailure(ProcessStatus(error), error.description)
+            }
+            throw refusal("another process listens on \(address)")
+        }
+        if let path = configuration.settings.unixSocketPath,
+            FileManager.default.fileExists(atPath: path)
+        {
+            throw refusal("the socket \(path) exists (delete it if a crash has left it)")
+        }
+        if let path = configuration.redis.pidPath, let process = PIDFile.runningProcess(at: path) {
+            throw refusal("\(path) names the running process \(process)")
+        }
+    }
+
+    /// Redis refuses the whole file for one key in a database that it lacks.
+    private func checkDatabases(of summary: ExportSummary) throws(CommandFailure) {
+        let highest = summary.rows.compactMap { $0.database.number.map { Int($0) } }.max() ?? 0
+        guard let count = layout.databaseCount, highest >= count else { return }
+        throw CommandFailure(
+            .badData,
+            "database \(highest) has keys, which Redis can't load with 'databases \(count)'. "
+                + "Delete them, or pass --databases \(highest + 1) to this command and to Redis")
     }
 
     private func checkIsStandalone() throws {
@@ -107,7 +151,7 @@ struct HandBack {
                 "\(aofPath)/\(other) is no part of the AOF \(redis.aofName). Move it elsewhere")
         }
         if let name = [redis.rdbName, redis.aofName, redis.aofDirectoryName].first(
-            where: isNodeFile)
+            where: NodeFiles.contains)
         {
             throw CommandFailure(.settings, "\(name) is the name of one of the node's own files")
         }
@@ -125,7 +169,9 @@ struct HandBack {
         }
         removeLeftovers()
         defer { removeLeftovers() }
-        try accept(Exporter.run(.cluster(node.access), to: newRDB, options: options) { _ in })
+        let summary = try Exporter.run(.cluster(node.access), to: newRDB, options: options) { _ in }
+        try checkDatabases(of: summary)
+        try accept(summary)
         let name = configuration.redis.aofName
         let base = name + ".1.base.rdb"
         let (basePath, manifestPath) = (
@@ -136,16 +182,48 @@ struct HandBack {
         try FileManager.default.copyItem(atPath: newRDB, toPath: basePath)
         try File(basePath, O_RDONLY).sync()
         try FileSystem.replace(manifestPath, with: AOFManifest.contents(handingBack: base))
-        var owner = stat()
-        if geteuid() == 0, unsafe stat(Self.split(rdbPath).directory, &owner) == 0 {
-            for path in [newRDB, newAOF, basePath, manifestPath] {
-                _ = unsafe chown(path, owner.st_uid, owner.st_gid)
-            }
-        }
-        for path in former { Console.print("moved \(path) to \(try move(path, to: archive))") }
-        try FileSystem.renameDurably(newAOF, to: aofPath)
-        try FileSystem.renameDurably(newRDB, to: rdbPath)
+        try checkNoServerRuns()
+        try install(rdb: newRDB, aof: newAOF, replacing: former, archive)
         Console.print("wrote \(rdbPath) and \(aofPath)")
+    }
+
+    /// Replaces all of Redis's files or none. The RDB file is never absent, because Redis would then start empty.
+    private func install(rdb: String, aof: String, replacing former: [String], _ archive: String)
+        throws
+    {
+        var moves: [(from: String, to: String)] = []
+        var keptRDB: String?
+        do {
+            if former.contains(rdbPath) {
+                let kept = try Self.prepare(archive, for: rdbPath)
+                keptRDB = kept
+                if unsafe link(rdbPath, kept) != 0 {
+                    try FileManager.default.copyItem(atPath: rdbPath, toPath: kept)
+                    try File(kept, O_RDONLY).sync()
+                }
+                try File(Self.split(kept).directory, O_RDONLY).sync()
+            }
+            for path in former where path != rdbPath {
+                let kept = try Self.prepare(archive, for: path)
+                try FileSystem.rename(path, to: kept)
+                moves.append((from: path, to: kept))
+                try File(Self.split(kept).directory, O_RDONLY).sync()
+            }
+            try FileSystem.rename(aof, to: aofPath)
+            moves.append((from: aof, to: aofPath))
+            try FileSystem.rename(rdb, to: rdbPath)
+        } catch {
+            for move in moves.reversed() { try FileSystem.renameDurably(move.to, to: move.from) }
+            if let keptRDB { try? FileSystem.remove(keptRDB) }
+            for directory in configuration.redisDirectories {
+                _ = unsafe rmdir("\(directory)/\(archive)")
+            }
+            throw error
+        }
+        try File(Self.split(rdbPath).directory, O_RDONLY).sync()
+        for path in former {
+            Console.print("moved \(path) to \(Self.split(path).directory)/\(archive)")
+        }
     }
 
     private func unusedArchiveName() -> String {
@@ -156,19 +234,10 @@ struct HandBack {
         return "\(Self.archivePrefix)\(number)"
     }
 
-    private func isNodeFile(_ name: String) -> Bool {
-        let stem = name.prefix { $0 != "." }
-        let suffix = name.dropFirst(stem.count)
-        return ["", ".tmp", ".head", ".head.tmp"].contains(suffix)
-            && (Self.nodeFileNames.contains(String(stem))
-                || stem.hasPrefix("journal-") && Int(stem.dropFirst("journal-".count)) != nil)
-    }
-
-    /// Moves a file into a directory beside it, and returns its new path.
-    private func move(_ path: String, to archive: String) throws -> String {
-        let (directory, name) = Self.split(path)
+    /// Creates the directory `archive` beside a file, and returns the path that the file gets in it.
+    private static func prepare(_ archive: String, for path: String) throws -> String {
+        let (directory, name) = split(path)
         try FileSystem.makeDirectory("\(directory)/\(archive)")
-        try FileSystem.renameDurably(path, to: "\(directory)/\(archive)/\(name)")
         return "\(directory)/\(archive)/\(name)"
     }
 

@@ -12,13 +12,20 @@ import Telemetry
 
 /// A standalone node that no client can reach: it has random ports and a random password.
 struct PrivateNode {
+    /// Stored values of these could evict keys, or disconnect the node's only client.
+    private static let limitParameters: Set<String> = [
+        "maxmemory", "maxmemory-policy", "maxmemory-databases", "maxmemory-clients",
+        "client-output-buffer-limit", "timeout",
+    ]
+
     let access: ClusterAccess
     private let runtime: NodeRuntime
     private let tasks: TaskThread
 
     /// Starts the node on the data directory of `settings`, calls `body` once it is ready, and stops it.
     static func run<Result>(
-        _ settings: NodeSettings, log: @escaping CredentialWatch.Log,
+        _ settings: NodeSettings, holdsFeatureVersion: Bool = false,
+        log: @escaping CredentialWatch.Log,
         _ body: (PrivateNode) throws -> Result
     ) throws -> Result {
         // The defaults evict nothing, and sync every write.
@@ -37,6 +44,10 @@ struct PrivateNode {
         staging.unlocksDefaultUser = true
         var configuration = NodeConfiguration(staging) { if $0 == .error { log($0, $1) } }
         configuration.handlesSignals = false
+        configuration.holdsFeatureVersion = holdsFeatureVersion
+        configuration.declared = nil
+        configuration.ignoredParameters = limitParameters
+        configuration.ignoresDisabledCommands = true
         let runtime = try NodeRuntime.start(configuration)
         defer {
             runtime.requestStop()

@@ -9,6 +9,7 @@ struct RedisConfigReader {
 
     private(set) var directives: [RedisDirective] = []
     private(set) var problems: [SettingProblem] = []
+    private(set) var warnings: [String] = []
     private var includeCount = 0
 
     /// Whether the first line that isn't a comment has the form `name value`, which TOML doesn't allow.
@@ -74,7 +75,11 @@ struct RedisConfigReader {
                     expected: "no file to include itself")
             }
             let directory = directives.last { $0.name == "dir" }?.text
-            for path in try Self.paths(of: directive, in: directory) {
+            let paths = try Self.paths(of: directive, in: directory)
+            if paths.isEmpty {
+                warnings.append("\(location): no file matches \(directive.text.debugDescription)")
+            }
+            for path in paths {
                 read(try Self.contents(of: path, for: directive), from: path)
             }
         } catch {

@@ -4,6 +4,7 @@ import EventLoop
 import Glibc
 import NodeProtocol
 import Primitives
+import Runtime
 import Settings
 import Topology
 
@@ -15,12 +16,14 @@ import Topology
 struct RedisData {
     let savedLocation: RDBLocation?
     let origin: RDBOrigin?
-    private let settings: NodeSettings
+    private let configuration: ServeConfiguration
     private let known: KnownRedisFiles
     private let rdbs: [String]
     private let aofs: [String]
     private var source: RedisSource?
     private var ignored: [String] = []
+
+    private var settings: NodeSettings { configuration.settings }
 
     private var markerPath: String { settings.dataDirectory + "/import-incomplete" }
 
@@ -30,7 +33,8 @@ struct RedisData {
 
     /// Only reads. Throws if the node would start without data that Redis had.
     init(_ configuration: ServeConfiguration, bootstrapsAlone: Bool) throws(CommandFailure) {
-        settings = configuration.settings
+        self.configuration = configuration
+        let settings = configuration.settings
         savedLocation = configuration.rdbLocation
         origin = configuration.rdbLocation.map {
             RDBOrigin(path: $0.path, dataDirectory: configuration.settings.dataDirectory)
@@ -123,7 +127,46 @@ struct RedisData {
         }
     }
 
+    /// Call this once the node has locked its directory.
+    func recordLayout(log: CredentialWatch.Log) {
+        guard savedLocation != nil || !aofs.isEmpty else { return }
+        do throws(SystemError) {
+            try RedisLayout(configuration).record()
+        } catch {
+            log(.warning, "the names of Redis's files are not recorded for a hand-back: \(error)")
+        }
+    }
+
+    /// A Redis that still runs would keep writing files that the import has fenced.
+    private func checkListenersAreFree() throws(CommandFailure) {
+        var listeners = configuration.plainListeners
+        if !configuration.access.closesClusterPort {
+            listeners.append((name: "cluster", address: settings.clusterListen))
+        }
+        listeners.append((name: "peer", address: settings.peerListen))
+        listeners.append((name: "admin", address: settings.adminListen))
+        do throws(StartError) {
+            try ListenerProbe.check(listeners, socketPath: settings.unixSocketPath)
+        } catch {
+            throw CommandFailure(
+                ProcessStatus(error), "\(error.description). If that is Redis, stop it first")
+        }
+    }
+
+    /// A read-only file system only gets a warning, after the import.
+    private func checkCanFence(_ manifest: AOFManifest) throws(CommandFailure) {
+        guard !manifest.isFenced, unsafe access(manifest.path, W_OK) != 0, errno == EACCES else {
+            return
+        }
+        throw CommandFailure(
+            .directory,
+            "the user \(getuid()) can't write \(manifest.path), so Redis could later serve stale data from it. "
+                + "Give Redis's files to that user, with chown -R")
+    }
+
     private func takeOver(_ source: RedisSource, log: @escaping CredentialWatch.Log) throws {
+        try checkListenersAreFree()
+        if let manifest = source.manifest { try checkCanFence(manifest) }
         let (path, version, directory) = (source.path, source.version, settings.dataDirectory)
         let importer = Importer(path, aof: source.aof, isSharded: false) { _ in }
         // The result of a replay may be too large for a container's temporary directory.
@@ -158,6 +201,7 @@ struct RedisData {
             try checkIsUnchanged(source, since: version)
             if let manifest = source.manifest { fence(manifest, log: log) }
             try known.replace(with: files)
+            try RedisLayout(configuration).record()
             // If the marker came back after a power loss, a second import would overwrite newer writes.
             try FileSystem.replace(markerPath, with: [])
             try FileSystem.remove(markerPath)

@@ -34,7 +34,8 @@ struct RedisTranslation: Sendable {
         "maxmemory-policy": "limits.eviction-policy", "maxmemory-databases": "limits.databases",
     ]
 
-    init(_ directives: [RedisDirective]) {
+    init(_ directives: [RedisDirective], warnings earlier: [String] = []) {
+        warnings = earlier
         last = Dictionary(directives.map { ($0.name, $0) }) { $1 }
         for directive in directives
         where last[directive.name] == directive || Self.cumulativeNames.contains(directive.name) {
@@ -79,6 +80,7 @@ struct RedisTranslation: Sendable {
     var rdbName: String { last["dbfilename"]?.text ?? "dump.rdb" }
     var aofDirectoryName: String { last["appenddirname"]?.text ?? "appendonlydir" }
     var aofName: String { last["appendfilename"]?.text ?? "appendonly.aof" }
+    var databaseCount: Int? { last["databases"].flatMap { Int($0.text) } }
     var usesAOF: Bool { last["appendonly"]?.text.lowercased() == "yes" }
     var loadsTruncatedAOF: Bool { last["aof-load-truncated"]?.text.lowercased() != "no" }
 
