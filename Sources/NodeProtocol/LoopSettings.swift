@@ -86,7 +86,7 @@ package struct LoopSettings: Sendable {
     /// Whether the user `default` goes by the settings, whatever the metadata has.
     package var unlocksDefaultUser: Bool
     /// Parameters for which the settings or defaults apply, whatever the metadata has.
-    package var ignoredParameters: Set<String> = []
+    package var ignoredParameters: [String] = []
     /// Whether clients may use the commands that `rename-command` has disabled.
     package var ignoresDisabledCommands = false
     /// How long requests wait after the start for the metadata to catch up (``UserKnowledge``).

@@ -1,5 +1,5 @@
 import EventLoop
-import Primitives
+package import Primitives
 
 /// Opens and closes a node's listeners, to find another server before any file is changed.
 package enum ListenerProbe {

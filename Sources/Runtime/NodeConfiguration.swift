@@ -40,7 +40,7 @@ package struct NodeConfiguration: Sendable {
     /// Stored in the cluster metadata before the first client is served. `nil` leaves that of the previous start in place.
     package var declared: DeclaredMetadata? = DeclaredMetadata()
     /// See ``LoopSettings/ignoredParameters``.
-    package var ignoredParameters: Set<String> = []
+    package var ignoredParameters: [String] = []
     package var ignoresDisabledCommands = false
     /// Whether the node acts as if `hold-level` were set.
     package var holdsFeatureVersion = false

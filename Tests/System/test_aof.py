@@ -14,6 +14,7 @@ import redis
 
 import harness
 from harness import request, wait_until
+from released_programs import program_of
 from test_redis_server import connect, files_of, own_listeners, run, running
 
 AOF = ("--appendonly", "yes", "--appendfsync", "always")
@@ -298,6 +299,16 @@ def test_files_of_root_neither_appear_nor_get_lost(port, monkeypatch):
         os.chown(MANIFEST.parent, 999, 999)
         assert run(f"hand-back {flags}")[0] == 0
         assert Path("data/dump.rdb").stat().st_uid == 999 and Path("data/before-hand-back.1/dump.rdb").read_bytes() == before[0]
+
+
+def test_a_refused_hand_back_allows_a_downgrade(port, monkeypatch):
+    flags, older = f"--port {port} --dir data --node.loops 1", program_of("3b352e21")
+    for value in ("1", "2"):
+        with monkeypatch.context() as patch:
+            patch.setattr(harness, "MARTLET", older)
+            with running(f"redis-server {flags}", until="is ready"):
+                assert connect(port).execute_command("JSON.SET j $", value)
+        assert run(f"hand-back {flags}")[0] == 65
 
 
 def test_import_reads_an_aof(port):

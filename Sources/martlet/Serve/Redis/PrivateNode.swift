@@ -13,7 +13,7 @@ import Telemetry
 /// A standalone node that no client can reach: it has random ports and a random password.
 struct PrivateNode {
     /// Stored values of these could evict keys, or disconnect the node's only client.
-    private static let limitParameters: Set<String> = [
+    private static let limitParameters = [
         "maxmemory", "maxmemory-policy", "maxmemory-databases", "maxmemory-clients",
         "client-output-buffer-limit", "timeout",
     ]
