@@ -302,7 +302,11 @@ def test_files_of_root_neither_appear_nor_get_lost(port, monkeypatch):
 
 
 def test_a_refused_hand_back_allows_a_downgrade(port, monkeypatch):
-    flags, older = f"--port {port} --dir data --node.loops 1", program_of("3b352e21")
+    try:
+        older = program_of("3b352e21")
+    except harness.Skip as reason:
+        pytest.skip(str(reason))
+    flags = f"--port {port} --dir data --node.loops 1"
     for value in ("1", "2"):
         with monkeypatch.context() as patch:
             patch.setattr(harness, "MARTLET", older)
