@@ -205,9 +205,10 @@ def test_a_failed_save_cancels_the_shutdown_unless_forced(port):
 
 
 def test_a_failed_shutdown_keeps_the_pause_of_an_operator(port):
-    with running(f"redis-server --port {port} --node.loops 1 --dbfilename notes"), first_client(port) as client:
+    with running(f"redis-server --port {port} --node.loops 1 --dbfilename notes {own_listeners(port)}"), first_client(port) as client:
         Path("notes").write_text("no RDB file")
-        assert client.run("CLIENT", "PAUSE", "600000", "WRITE") == b"+OK\r\n"
+        # On the cluster port, the pause concerns only this node.
+        assert connect(port + 1).client_pause(600_000, all=False)
         assert client.run("SHUTDOWN", "SAVE").startswith(b"-ERR Errors trying to SHUTDOWN")
         with socket.create_connection(("127.0.0.1", port), 120) as writer:
             writer.sendall(b"SET key value\r\n")
