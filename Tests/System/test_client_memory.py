@@ -166,6 +166,29 @@ def test_slow_readers(server):
     watch.wait_for_evictions(crowd, CROWD // 10)
 
 
+def test_held_reads_stay_within_the_budget_when_their_node_becomes_the_leader():
+    with harness.cluster(3, SETTINGS) as nodes, contextlib.ExitStack() as stack:
+        nodes.hold_leaders()
+        leader = leader_of(nodes)
+        followers = [Server(node["plain_port"], node["pid"], pathlib.Path(node["dir"]) / "node.log", stack)
+                     for node in nodes.nodes if node["number"] != leader]
+        client = followers[0].connect()
+        set_budget(client, SMALL_BUDGET)
+        store(client, 2 * MIB)
+        nodes.wait_reported()
+        crowds = {Watch(server, SMALL_BUDGET): [server.connect_slowly() for _ in range(CROWD // 2)] for server in followers}
+        for crowd in crowds.values():
+            for reader in crowd:
+                reader.send_raw(request(["GET", "page"]) * 4)
+        for watch, crowd in crowds.items():
+            watch.wait_for_evictions(crowd, 1)
+        nodes.kill(leader)
+        for watch in crowds:
+            watch.step()
+        for watch, crowd in crowds.items():
+            watch.wait_for_evictions(crowd, watch.evicted() + 8)
+
+
 def test_the_unsent_end_of_a_reply_does_not_keep_its_whole_buffer(server):
     client = server.connect()
     set_budget(client, "auto")

@@ -563,12 +563,18 @@ extension LoopCore {
     /// Sends requests again that a shard certainly did not do, once the fate of all earlier requests to that
     /// shard is known, and a leader.
     mutating func resendRefused(now: Moment) {
+        // A new leader runs them itself, and the client budget sees their replies only at the end of the turn.
+        let workLimit = services.workInTurn &+ services.settings.turnWorkByteCount
         for reference in forwarding.takeResending() {
             guard let index = services.connections.session(reference) else { continue }
             for flow in 0..<forwarding.flowCount(of: index) {
                 let requests = forwarding.requestsToResend(
                     of: index, flow, now: now, using: &services)
                 for record in requests {
+                    guard record.isWrite || services.workInTurn < workLimit else {
+                        forwarding.noteWaitForOwn(of: index, record.group, now: now)
+                        break
+                    }
                     guard resend(record, of: index, now: now),
                         !forwarding.hasDetour(of: index, flow)
                     else { break }
