@@ -186,7 +186,8 @@ def test_redis_refuses_the_stale_aof_and_so_does_a_new_node(port):
     for _ in range(2):
         with running(f"{line} --appendonly yes"):
             assert connect(port).get("key") == "new"
-    done = subprocess.run(["redis-server", "--port", str(port), "--dir", "data", *AOF], capture_output=True, text=True, timeout=120)
+    done = subprocess.run(["redis-server", "--port", str(port), "--dir", "data", *AOF],
+                          check=False, capture_output=True, text=True, timeout=120)
     assert done.returncode == 1 and "martlet hand-back" in done.stdout
     status, text = run(f"{line} --appendonly yes --node.data-dir other")
     assert status == 65 and "a node has taken" in text, text
