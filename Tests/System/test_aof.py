@@ -54,12 +54,12 @@ def state(port):
         call = raw_client(port, db).execute_command
         for key in call("KEYS", "*"):
             value = {
-                b"string": lambda: call("PFCOUNT", key) if call("GETRANGE", key, 0, 3) == b"HYLL" else call("GET", key),  # noqa: B023
-                b"list": lambda: call("LRANGE", key, 0, -1),  # noqa: B023
-                b"set": lambda: sorted(call("SMEMBERS", key)),  # noqa: B023
-                b"zset": lambda: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],  # noqa: B023
-                b"hash": lambda: dict(pairs(call("HGETALL", key))),  # noqa: B023
-                b"stream": lambda: stream_state(call("XINFO", "STREAM", key, "FULL", "COUNT", 0)),  # noqa: B023
+                b"string": lambda: call("PFCOUNT", key) if call("GETRANGE", key, 0, 3) == b"HYLL" else call("GET", key),
+                b"list": lambda: call("LRANGE", key, 0, -1),
+                b"set": lambda: sorted(call("SMEMBERS", key)),
+                b"zset": lambda: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],
+                b"hash": lambda: dict(pairs(call("HGETALL", key))),
+                b"stream": lambda: stream_state(call("XINFO", "STREAM", key, "FULL", "COUNT", 0)),
             }[call("TYPE", key)]()
             found[db, key] = value, call("PEXPIRETIME", key)
     return found
