@@ -1,12 +1,13 @@
 import EventLoop
 import Glibc
+import Primitives
 
 extension AppendOnlyFiles {
     /// Replays the files into a temporary RDB file in `directory`. Memory holds the data set, and is free again afterwards.
     func replay(named name: String, spoolingIn directory: String) throws(BackupFailure)
         -> ImportedFile
     {
-        let replay = AOFReplay(present: Int64(time(nil)) * 1000)
+        let replay = AOFReplay(present: SystemClock.now().wallMilliseconds)
         var omissions = ImportSummary()
         for (index, path) in parts.enumerated() {
             let file = try Self.open(path)
