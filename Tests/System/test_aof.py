@@ -57,12 +57,12 @@ def state(port):
         call = raw_client(port, db).execute_command
         for key in call("KEYS", "*"):
             value = {
-                b"string": lambda: call("PFCOUNT", key) if call("GETRANGE", key, 0, 3) == b"HYLL" else call("GET", key),  # noqa: B023
-                b"list": lambda: call("LRANGE", key, 0, -1),  # noqa: B023
-                b"set": lambda: sorted(call("SMEMBERS", key)),  # noqa: B023
-                b"zset": lambda: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],  # noqa: B023
-                b"hash": lambda: dict(pairs(call("HGETALL", key))),  # noqa: B023
-                b"stream": lambda: stream_state(call("XINFO", "STREAM", key, "FULL", "COUNT", 0)),  # noqa: B023
+                b"string": lambda: call("PFCOUNT", key) if call("GETRANGE", key, 0, 3) == b"HYLL" else call("GET", key),
+                b"list": lambda: call("LRANGE", key, 0, -1),
+                b"set": lambda: sorted(call("SMEMBERS", key)),
+                b"zset": lambda: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],
+                b"hash": lambda: dict(pairs(call("HGETALL", key))),
+                b"stream": lambda: stream_state(call("XINFO", "STREAM", key, "FULL", "COUNT", 0)),
             }[call("TYPE", key)]()
             found[db, key] = value, call("PEXPIRETIME", key)
     return found
@@ -189,7 +189,8 @@ def test_redis_refuses_the_stale_aof_and_so_does_a_new_node(port):
     for _ in range(2):
         with running(f"{line} --appendonly yes"):
             assert connect(port).get("key") == "new"
-    done = subprocess.run(["redis-server", "--port", str(port), "--dir", "data", *AOF], capture_output=True, text=True, timeout=120)
+    done = subprocess.run(["redis-server", "--port", str(port), "--dir", "data", *AOF],
+                          check=False, capture_output=True, text=True, timeout=120)
     assert done.returncode == 1 and "martlet hand-back" in done.stdout
     status, text = run(f"{line} --appendonly yes --node.data-dir other")
     assert status == 65 and "a node has taken" in text, text
