@@ -230,7 +230,7 @@ def test_subscribers_share_a_large_message(server):
     texts = [b"first", b"m" * MIB, b"between", b"n" * MIB, b"last"]
     for text in texts:
         publisher.run("PUBLISH", "news", text)
-    wait_until(lambda: publisher.info("mem_clients_normal") > MIB, 10, "the messages wait")
+    wait_until(lambda: re.search(r"omem=\d{7}", publisher.ask("CLIENT", "LIST")), 10, "the messages wait")
     time.sleep(STALL_SECONDS)
     watch.step()
     assert watch.evicted() == 0 and publisher.info("mem_clients_normal") < SMALL_BUDGET
