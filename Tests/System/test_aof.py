@@ -113,9 +113,6 @@ def test_there_and_back_twice(port, options):
                 connect(source).save()
         with killed_redis(*options) as source:
             expected = state(source)
-        # The replay caps delivery times at its clock, which it reads in whole seconds.
-        second = int(time.time()) + 1
-        wait_until(lambda: time.time() > second + 0.05, 5, "the next second")
         with running(f"redis-server {flags}"):
             assert state(port) == expected
             write(port, seed + 2)
