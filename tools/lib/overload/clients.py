@@ -98,7 +98,8 @@ class Trial:
         for channel in channels:
             subscriber = self.connect()
             subscriber.sendall(request(["SUBSCRIBE", channel]))
-            assert subscriber.recv(100).startswith(b"*3"), "SUBSCRIBE failed"
+            if not (confirmation := subscriber.recv(100)).startswith(b"*3"):
+                self.bystander.errors.append(f"SUBSCRIBE: {confirmation.decode().strip()}")
         for number in range(count):
             if "readers" in kinds:
                 self.connect().sendall(request(["GET", f"page:{number % PAGE_COUNT}"]) * READS)
