@@ -563,9 +563,15 @@ extension LoopCore {
     /// Sends requests again that a shard certainly did not do, once the fate of all earlier requests to that
     /// shard is known, and a leader.
     mutating func resendRefused(now: Moment) {
+        let references = forwarding.takeResending()
+        if !references.isEmpty { resendRefused(of: references, now: now) }
+    }
+
+    @inline(never)
+    private mutating func resendRefused(of references: [SessionReference], now: Moment) {
         // A new leader runs them itself, and the client budget sees their replies only at the end of the turn.
         let workLimit = services.workInTurn &+ services.settings.turnWorkByteCount
-        for reference in forwarding.takeResending() {
+        for reference in references {
             guard let index = services.connections.session(reference) else { continue }
             for flow in 0..<forwarding.flowCount(of: index) {
                 let requests = forwarding.requestsToResend(
