@@ -151,14 +151,13 @@ extension LoopShell {
         }
         let connection = client.connection
         if core.hasOutput(id), !connection.isFlushing {
-            let pauseByteCount = context.configuration.settings.limits.outputPauseByteCount
             var offeredByteCount = 0
             core.sendOutput(of: id) { bytes in
                 offeredByteCount &+= bytes.count
                 return connection.send(bytes)
             }
             // The core may hold requests back until there is room for their replies.
-            if offeredByteCount >= pauseByteCount / 2 { needsEndOfTurn = true }
+            if offeredByteCount >= halfPauseByteCount { needsEndOfTurn = true }
         }
         if client.isClosing, !core.hasOutput(id), !connection.isFlushing {
             // Thousands of clients may leave at once.

@@ -78,6 +78,8 @@ final class LoopShell {
     private var meter = TurnMeter()
     /// On a node's only loop, whose heap is that of all threads.
     private var hugePages: HugePages?
+    /// Half of the unread output at which a client's requests wait.
+    let halfPauseByteCount: Int
     private var timer: LoopTimer?
     private var pacer = TickPacer()
     /// In regular ticks.
@@ -112,6 +114,7 @@ final class LoopShell {
         self.wal = wal
         hugePages = context.loopCount == 1 && wal != nil ? HugePages() : nil
         self.core = core
+        halfPauseByteCount = context.configuration.settings.limits.outputPauseByteCount / 2
         servingLoopCount = context.loopCount
         secrets = context.secrets
         if context.configuration.declared?.users.isEmpty == false { self.core.noteDeclaredUsers() }
@@ -204,6 +207,7 @@ final class LoopShell {
         core.noteRefusalOfWrite(code: wal?.refusalOfWrite ?? 0, now: now)
         if let percent = meter.takeUsage() { core.noteProcessorUsage(percent: percent) }
         core.tick(now: now)
+        loop.isShortOfMemory = core.isClientBudgetExceeded
         if core.endProbationIfCaughtUp() { context.directory.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
             context.workers.grow(core.settings, context)
@@ -385,7 +389,6 @@ final class LoopShell {
             var effects: [LoopEffect] = []
             swap(&effects, &spareEffects)
             core.takeEffects(into: &effects)
-            loop.isShortOfMemory = core.isClientBudgetExceeded
             let isQuiet = effects.isEmpty
             // Taken out one by one, they are not copied.
             effects.reverse()
