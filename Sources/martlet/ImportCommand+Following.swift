@@ -21,6 +21,9 @@ extension ImportCommand {
             try ClusterAccessOptions.password(in: $0, option: "--source-password-file")
         }
         var source = try SourceAccess(url: file, password: password)
+        source.sentinelPassword = try sourceSentinelPasswordFile.map {
+            try ClusterAccessOptions.password(in: $0, option: "--source-sentinel-password-file")
+        }
         if namesTLSServer {
             source.server.tls = try TLSClient(
                 options: "--source-", cacert: sourceCacert, cert: sourceCert, key: sourceKey,
@@ -117,10 +120,17 @@ extension ImportCommand {
                 )
             case .configuration(let differences): warn(of: differences)
             case .trouble(let text): Console.error("martlet: \(text)")
-            case .stopping(let address, let undo):
+            case .sentinels(let addresses):
+                let names = Set(addresses.map(\.description)).sorted()
+                Console.print("Sentinels monitor the source: \(names.joined(separator: ", ")).")
+            case .stopping(let address, let isReplica, let undo):
                 Console.print(
-                    "\(address) refuses writes from now on. To undo that, send it: \(undo.joined(separator: ", and "))"
-                )
+                    (isReplica
+                        ? "The replica \(address) refuses writes even if it is promoted."
+                        : "\(address) refuses writes from now on.")
+                        + " To undo that, send it: \(undo.joined(separator: ", and "))")
+            case .persisted(let address):
+                Console.print("\(address) has saved that setting in its configuration file.")
             }
         }
     }

@@ -15,8 +15,8 @@ struct ImportCommand: ParsableCommand {
             keys are reported and skipped.
 
             A live server, or each primary of a Redis Cluster, is replicated while it serves clients: a full \
-            sync, then every change. Type cutover to finish: all keys are compared, the source stops accepting \
-            writes, and the command exits when both sides match.
+            sync, then every change. Type cutover to finish: all keys are compared, the source and its replicas \
+            stop accepting writes, and the command exits when both sides match.
 
             The cluster must be empty, and clients must not write to it until the import finishes. After an \
             interruption, rerun with --replace for a file or --overwrite for a server.
@@ -50,6 +50,13 @@ struct ImportCommand: ParsableCommand {
             "File containing the source's password.", valueName: "file"),
         completion: .file())
     var sourcePasswordFile: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "File containing the password of the source's sentinels, if it is not the source's.",
+            valueName: "file"),
+        completion: .file())
+    var sourceSentinelPasswordFile: String?
 
     @Option(
         help: ArgumentHelp(
@@ -101,10 +108,10 @@ struct ImportCommand: ParsableCommand {
             throw CommandFailure(
                 .disk, "there is no file \(file). A server is named as redis://\(file)")
         }
-        guard !overwrite, sourcePasswordFile == nil else {
+        guard !overwrite, sourcePasswordFile == nil, sourceSentinelPasswordFile == nil else {
             throw CommandFailure(
                 .usage,
-                "--overwrite and --source-password-file are for a server, named as redis://host:port"
+                "--overwrite and the --source- password files are for a server, named as redis://host:port"
             )
         }
         let importer = Importer(file, isSharded: sharded, report: options.reporter(Self.text))

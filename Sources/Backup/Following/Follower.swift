@@ -37,8 +37,12 @@ package final class Follower {
         case differingLibraries([String])
         /// Something that passes, or that the operator can mend while the import goes on.
         case trouble(String)
-        /// The server is about to refuse writes; the commands undo that.
-        case stopping(Address, undo: [String])
+        /// The sentinels that monitor the source, at a cutover.
+        case sentinels([Address])
+        /// The server is about to refuse writes, a replica once it is promoted; the commands undo that.
+        case stopping(Address, isReplica: Bool, undo: [String])
+        /// The server has saved that refusal in its configuration file.
+        case persisted(Address)
     }
 
     package struct Outcome: Sendable {
@@ -328,12 +332,19 @@ package final class Follower {
     private func cutOver(_ mirror: Mirror) throws(BackupFailure) -> Outcome? {
         nextFileAt = .now
         for source in sources { try wait(for: source, toReach: try source.server.place()) }
+        let sentinels = try listenForSentinels()
+        if !sentinels.isEmpty {
+            tell(.sentinels(sentinels.map(\.address)))
+            // Fails before the comparison, which can take long.
+            _ = try findReplicas(sentinels)
+        }
         _ = try copyChanges(mirror, isFinal: false)
         let comparison = try mirror.compare(try fetchFiles(of: sources), remedy: .none)
         if comparison.differing.count > 0 { tell(.differing(comparison.differing)) }
         try checkLinks()
         leftOut = comparison.summaries.flatMap(\.leftOut)
         try copyLibraries(mirror)
+        let replicas = try findReplicas(sentinels)
         // Until the rest takes no time, or doesn't get less.
         var count = Int.max
         while !mirror.isDisputed {
@@ -342,7 +353,8 @@ package final class Follower {
             count = next
         }
         guard !mirror.isDisputed else { return nil }
-        let whyWritable = try withoutWrites { whyWritable throws(BackupFailure) in
+        let whyWritable = try withoutWrites(replicas: replicas) {
+            whyWritable throws(BackupFailure) in
             try finish(mirror, whyWritable: whyWritable)
         }
         return Outcome(
@@ -396,39 +408,57 @@ package final class Follower {
         }
     }
 
-    /// Has the servers refuse writes, for good unless `body` fails.
+    /// The sentinels that announce themselves on the source now.
+    private func listenForSentinels() throws(BackupFailure) -> [SourceSentinel] {
+        let source = sources[0]
+        // A sentinel also subscribes there.
+        guard source.server.leaders == nil,
+            try source.server.info("stats")["pubsub_channels"] != "0"
+        else { return [] }
+        source.link.use { $0.sentinels = [] }
+        ClusterCaller.sleep(SourceSentinel.listeningTime)
+        try wait(for: source, toReach: try source.server.place())
+        return source.link.use { $0.sentinels }
+    }
+
+    private func findReplicas(_ sentinels: [SourceSentinel]) throws(BackupFailure)
+        -> [SourceReplicas]
+    {
+        try sources.map { source throws(BackupFailure) in
+            try SourceReplicas(of: source.server, sentinels: sentinels)
+        }
+    }
+
+    /// Has the servers and their replicas refuse writes, for good unless `body` fails.
     ///
     /// - Returns: Why one still takes them, which `body` is told too.
-    private func withoutWrites(_ body: (String?) throws(BackupFailure) -> Void)
-        throws(BackupFailure) -> String?
-    {
-        var stopped: [(server: SourceServer, undo: [String])] = []
+    private func withoutWrites(
+        replicas: [SourceReplicas], _ body: (String?) throws(BackupFailure) -> Void
+    ) throws(BackupFailure) -> String? {
+        var fence = WriteFence(tell: tell)
         var whyWritable: String?
         do throws(BackupFailure) {
-            for server in sources.map(\.server) {
+            for (source, var replicas) in zip(sources, replicas) {
                 do throws(BackupFailure) {
-                    let (commands, undo) = try server.commandsToRefuseWrites()
-                    tell(.stopping(server.access.address, undo: undo))
-                    stopped.append((server, undo))
-                    try server.run(commands)
-                    if !server.tellsDeadlines {
-                        whyWritable = "before Redis 7.0 nothing keeps scripts from writing"
-                    }
+                    try fence.close(
+                        source.server, isReplica: false, persists: replicas.areMonitored)
                 } catch {
                     guard case .refused(let text) = error else { throw error }
                     whyWritable = text
+                    continue
                 }
+                if !source.server.tellsDeadlines {
+                    whyWritable = "before Redis 7.0 nothing keeps scripts from writing"
+                }
+                try replicas.close(with: &fence)
+                for text in replicas.warnings { tell(.trouble("warning: \(text)")) }
             }
             try body(whyWritable)
         } catch {
-            for (server, undo) in stopped where (try? server.run(undo)) == nil {
-                tell(
-                    .trouble(
-                        "\(server.access.address) may still refuse writes: send it \(undo.joined(separator: ", and "))"
-                    ))
-            }
+            fence.undo()
             throw error
         }
+        fence.keep()
         return whyWritable
     }
 }

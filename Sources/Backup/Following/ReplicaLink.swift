@@ -29,6 +29,8 @@ final class ReplicaLink: @unchecked Sendable {
         /// Whether keys have changed that nobody has named.
         var needsFile = false
         var haveLibrariesChanged = true
+        /// Those that have announced themselves since this was emptied, without duplicates.
+        var sentinels: [SourceSentinel] = []
         /// Why there is no link for now.
         var trouble: String?
         /// Why there will be none any more.
@@ -193,6 +195,14 @@ final class ReplicaLink: @unchecked Sendable {
         case .nothing, .question: return []
         case .database(let number):
             database = number
+            return []
+        case .sentinel(let sentinel):
+            use { state in
+                guard state.sentinels.count < SourceSentinel.countLimit,
+                    !state.sentinels.contains(sentinel)
+                else { return }
+                state.sentinels.append(sentinel)
+            }
             return []
         case .keys(let named): keys = named
         case .unknownKeys: keys = try askForKeys(of: request)

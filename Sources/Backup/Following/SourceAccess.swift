@@ -5,6 +5,8 @@ package import Primitives
 package struct SourceAccess: Sendable {
     package var address: Address
     package var server = ServerAccess()
+    /// For sentinels that demand another password than the server's.
+    package var sentinelPassword: String?
     /// Whether the URL ends in `/0`, as most do without meaning to exclude other databases.
     package let namesDatabase: Bool
 

@@ -19,10 +19,15 @@ enum SourceChange: Equatable {
     /// Keys that nobody can name: the server sends scripts, and not what they write.
     case script
     case slots
+    /// Nothing; a sentinel has announced itself.
+    case sentinel(SourceSentinel)
 
     init(_ request: borrowing Request, in database: UInt64) {
         let name = String(decoding: request.copy(0), as: UTF8.self).lowercased()
         switch name {
+        case "publish"
+        where request.count == 3 && request[1].equalsIgnoringCase(text: SourceSentinel.helloChannel):
+            self = SourceSentinel(hello: request.copy(2)).map { .sentinel($0) } ?? .nothing
         case "ping", "multi", "exec", "publish", "spublish", "script": self = .nothing
         case "replconf": self = .question
         case "select": self = Self.number(request, at: 1).map { .database($0) } ?? .everything

@@ -1,3 +1,4 @@
+import Primitives
 import RESP
 
 /// The fields of one `INFO` reply of a source server.
@@ -19,6 +20,17 @@ struct SourceInfo {
             let offset = self["master_repl_offset"].flatMap({ Int64($0) })
         else { return nil }
         return ReplicationPlace(id: String(id), offset: offset)
+    }
+
+    /// The connected replicas that accept connections, from lines such as `slave0:ip=10.0.0.2,port=6379,state=online`.
+    var replicas: [Address] {
+        (0..<(self["connected_slaves"].flatMap { Int($0) } ?? 0)).compactMap { number in
+            let parts = self["slave\(number)"]?.split(separator: ",") ?? []
+            func value(_ prefix: String) -> Substring {
+                parts.first { $0.hasPrefix(prefix) }?.dropFirst(prefix.count) ?? ""
+            }
+            return Address(host: value("ip="), port: value("port="))
+        }
     }
 
     /// Whether a save has finished since `earlier`, which resets the server's write counter.

@@ -41,6 +41,13 @@ final class SourceServer {
         self.leaders = leaders
     }
 
+    /// A replica of this server, with the same credentials.
+    func replica(at address: Address) -> SourceServer {
+        var other = access
+        other.address = address
+        return SourceServer(other, leaders: nil)
+    }
+
     private func checked() throws(BackupFailure) -> SourceServer {
         if leaders != nil { firstView = try slotLeaders() }
         try checkRole()
@@ -64,6 +71,11 @@ final class SourceServer {
     func checkRole() throws(BackupFailure) {
         guard try info("replication")["role"] == "master" else {
             guard leaders == nil else { throw SourceConnection.slotsHaveMoved }
+            if try info("sentinel")["sentinel_masters"] != nil {
+                throw .refused(
+                    "\(access.address) is a sentinel: name the primary that SENTINEL GET-MASTER-ADDR-BY-NAME returns"
+                )
+            }
             throw .refused("\(access.address) is a replica: name its primary")
         }
         guard let leaders, let firstView else { return }
