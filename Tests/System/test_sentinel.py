@@ -194,6 +194,32 @@ def test_failover_moves_the_master_and_closes_nothing(calm):
             assert remaining.run("SET", "stays", 1) == b"+OK\r\n"
 
 
+def test_stackexchange_redis_sees_its_replica_promoted(calm):
+    def handshake(node, library):
+        client = stack.enter_context(replica(node))
+        assert client.run("CLIENT", "SETINFO", "lib-name", library) == b"+OK\r\n"
+        return client
+
+    def is_writable(client):
+        role = next(line for line in strings(client.run("INFO", "replication")) if line.startswith("role:"))
+        reply = client.run("SET", "promoted", 1).split()[0]
+        assert (role, reply) in [("role:master", b"+OK"), ("role:slave", b"-READONLY")]
+        return role == "role:master"
+
+    with contextlib.ExitStack() as stack:
+        old = agreed_master(calm)
+        standbys = {node["number"]: (handshake(node, "SE.Redis"), handshake(node, "redis-py")) for node in calm.nodes if node != old}
+        assert not any(is_writable(client) for pair in standbys.values() for client in pair)
+        with connect(old) as sentinel:
+            assert sentinel.run(*FAILOVER) == b"+OK\r\n"
+        new = agreed_master(calm)
+        promoted, other_library = standbys.pop(new["number"])
+        assert promoted.is_closed()
+        assert is_writable(handshake(new, "SE.Redis-suffix"))
+        unaffected = [other_library, *standbys.popitem()[1], handshake(new, "redis-py"), handshake(old, "SE.Redis")]
+        assert not any(map(is_writable, unaffected))
+
+
 def test_subscriptions_are_limited(calm):
     with connect(calm.nodes[0]) as client:
         assert [client.run("SUBSCRIBE", number)[:1] for number in range(129)] == [b"*"] * 128 + [b"-"]

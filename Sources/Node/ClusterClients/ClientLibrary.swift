@@ -9,6 +9,8 @@ enum ClientLibrary {
     case redisPy
     /// Swaps roles after `MOVED` too.
     case glide
+    /// Follows a Sentinel failover through the roles of its replicas: see ``PromotedReplicaClients``.
+    case stackExchange
     case other
 
     init(_ client: ClientState?) {
@@ -19,6 +21,8 @@ enum ClientLibrary {
             self = .redisPy
         } else if name.starts(with: "Glide".utf8) {
             self = .glide
+        } else if name.starts(with: "SE.Redis".utf8) {
+            self = .stackExchange
         } else {
             self = .other
         }

@@ -39,7 +39,7 @@ enum ReplicaListing: Equatable {
             // Even a single shard may split.
             case .redisPy: self = contacts
             case .glide: self = .leadersOnly
-            case .other: self = isSingleShard ? .perNode : .leadersOnly
+            case .stackExchange, .other: self = isSingleShard ? .perNode : .leadersOnly
             }
         }
     }

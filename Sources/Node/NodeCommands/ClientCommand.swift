@@ -180,6 +180,7 @@ enum ClientCommand {
             "ERR \(attribute) cannot contain spaces, newlines or special characters.")
         if attribute == "lib-name" {
             services.connections[index].changeClient { $0.libraryName = value }
+            PromotedReplicaClients.admit(index, &services)
         } else {
             services.connections[index].changeClient { $0.libraryVersion = value }
         }

@@ -118,6 +118,12 @@ package struct Connections: ~Copyable {
         return sessions.lastIndex
     }
 
+    /// From now on, serves a client of the replica port like one of the standalone port.
+    package mutating func treatAsStandalonePort(_ index: SessionIndex) {
+        sessions[index].leaveReplicaPort()
+        replicaPortClientCount -= 1
+    }
+
     /// Forgets a session. What it asked for may still be done.
     package mutating func remove(_ index: SessionIndex) {
         if sessions[index].isOpen, sessions[index].isOnReplicaPort { replicaPortClientCount -= 1 }

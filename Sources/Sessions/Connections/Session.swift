@@ -241,6 +241,13 @@ package struct Session: ~Copyable, Sendable {
         if case .client(.replica, _) = origin { true } else { false }
     }
 
+    mutating func leaveReplicaPort() {
+        guard case .client(.replica, let remote) = origin else {
+            preconditionFailure("\(origin) is not on the replica port")
+        }
+        origin = .client(.plain, remote: remote)
+    }
+
     package var takesRequests: Bool { isOpen && !isClosing }
 
     /// Whether it is a client whose next request is neither queued nor refused for lack of a password.
