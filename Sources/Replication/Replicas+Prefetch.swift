@@ -153,10 +153,10 @@ extension Replicas {
     /// Takes the next step for keys of requests that came one by one.
     mutating func prefetchAwaitedKeys() {
         if let key = awaitedBucket, let shard = readyShard(of: key.location.slot) {
-            shards[shard].ownedMachine.prefetchEntry(of: key)
+            shards[shard].withMachine { $0.prefetchEntry(of: key) }
         }
         if let key = awaitedTable, let shard = readyShard(of: key.location.slot) {
-            shards[shard].ownedMachine.prefetchBucket(of: key)
+            shards[shard].withMachine { $0.prefetchBucket(of: key) }
         }
         awaitedBucket = awaitedTable
         awaitedTable = nil

@@ -417,7 +417,7 @@ extension Replicas {
         var batch: [RaftEffect] = []
         swap(&batch, &raftEffects)
         // Taken out one by one, they are not copied.
-        batch.reverse()
+        batch.reverseByMoving()
         while let effect = batch.popLast() { handle(effect, of: index, now: now, using: &services) }
         if shards[index].mustCountHeldBytes {
             shards[index].mustCountHeldBytes = false

@@ -195,6 +195,8 @@ package struct Replicas: ~Copyable {
 
     package mutating func beginTurn() {
         views.beginTurn()
+        // A lone key's cache misses would overlap with no others.
+        guard awaitedBucket != nil else { return awaitedTable = nil }
         // The last two steps for keys behind which no other request came.
         prefetchAwaitedKeys()
         prefetchAwaitedKeys()
@@ -381,6 +383,11 @@ package struct Replicas: ~Copyable {
     package mutating func add(_ event: ReplicaEvent) { events.append(event) }
 
     package mutating func takeEvents() -> [ReplicaEvent] { exchange(&events, with: []) }
+
+    /// Keeps the memory of taken events, which are all removed, for the next ones.
+    package mutating func keepForReuse(_ taken: inout [ReplicaEvent]) {
+        if events.isEmpty, taken.capacity <= 1024 { swap(&events, &taken) }
+    }
 
     package mutating func noteApplied(_ entry: LogEntry, of group: GroupID) {
         applied.append(AppliedEntry(entry, of: group))

@@ -391,7 +391,7 @@ final class LoopShell {
             core.takeEffects(into: &effects)
             let isQuiet = effects.isEmpty
             // Taken out one by one, they are not copied.
-            effects.reverse()
+            effects.reverseByMoving()
             while let effect = effects.popLast() { carryOut(effect, now: now) }
             swap(&effects, &spareEffects)
             let isControlPlaneQuiet =

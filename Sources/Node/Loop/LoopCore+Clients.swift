@@ -544,9 +544,14 @@ extension LoopCore {
     // MARK: Requests that had to wait
 
     /// Tries again what had to wait.
+    @inline(always)
     mutating func resumeSuspended(now: Moment) {
-        let suspended = services.connections.takeSuspended()
-        guard !suspended.isEmpty else { return }
+        guard services.connections.hasSuspended else { return }
+        resume(services.connections.takeSuspended(), now: now)
+    }
+
+    @inline(never)
+    private mutating func resume(_ suspended: [SessionIndex], now: Moment) {
         services.statistics.resumptions += suspended.count
         var waiting: [SessionIndex] = []
         for index in suspended {

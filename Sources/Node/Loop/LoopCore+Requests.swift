@@ -450,7 +450,7 @@ extension LoopCore {
             disposition = route(request, for: requester, slot: hints.slot, row: &found, now: now)
             row = found
         }
-        if replicas.hasEvents { takeReplicaEvents(now: now) }
+        takeReplicaEvents(now: now)
         switch disposition {
         case .wait: return disposition
         case .refused, .accepted, .acceptedThenWait:

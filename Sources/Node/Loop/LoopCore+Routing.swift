@@ -614,7 +614,7 @@ extension LoopCore {
             Request(bytes: bytes.span, frame: frame), row, record,
             for: Requester(index, sequence: record.sequence, formerWait: record.formerWait),
             now: now)
-        if replicas.hasEvents { takeReplicaEvents(now: now) }
+        takeReplicaEvents(now: now)
         guard case .wait(let reason) = disposition else { return true }
         // The client's own earlier requests, a worker and the leader's backlog may take as long as they like.
         let group = record.group

@@ -326,8 +326,17 @@ package struct LoopCore: ~Copyable {
     // MARK: Replica events
 
     /// Acts on what the replicas report: see ``ReplicaEvent``.
+    @inline(always)
     mutating func takeReplicaEvents(now: Moment) {
-        for event in replicas.takeEvents() {
+        if replicas.hasEvents { handleReplicaEvents(now: now) }
+    }
+
+    @inline(never)
+    private mutating func handleReplicaEvents(now: Moment) {
+        var events = replicas.takeEvents()
+        defer { replicas.keepForReuse(&events) }
+        events.reverseByMoving()
+        while let event = events.popLast() {
             switch event {
             case .notDone(let ticket, let isDetour):
                 requestNotDone(ticket, isDetour: isDetour, now: now)

@@ -422,10 +422,14 @@ package struct Connections: ~Copyable {
         wake(index)
     }
 
-    /// Hands out the suspended sessions that may go on. Those that can't yet are given back by ``keepSuspended(_:)``.
+    package var hasSuspended: Bool { !suspended.isEmpty }
+
+    /// Hands out the suspended sessions that may continue. Those that can't yet are given back by ``keepSuspended(_:)``.
     package mutating func takeSuspended() -> [SessionIndex] {
         var taken: [SessionIndex] = []
         swap(&taken, &suspended)
+        // About as many will follow.
+        if taken.count > 1 { suspended.reserveCapacity(taken.count) }
         for index in taken { sessions[index].isListedAsSuspended = false }
         return taken
     }
