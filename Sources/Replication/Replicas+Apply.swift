@@ -15,27 +15,25 @@ extension Replicas: ApplyHost {
         if case let pause = UInt64(services.settings.applyPauseMilliseconds) * 1_000_000, pause > 0,
             (now.boot.nanoseconds / pause &+ services.settings.nodeID.rawValue) % 4 == 0
         {
-            return scheduler.endPass(
-                mayHaveWork: scheduler.mayHaveWork, hasRunnableWork: hasReadsToServe)
+            return scheduler.endPass(hasRunnableWork: hasReadsToServe)
         }
         var budget = services.settings.applyBatchCommandCount
         var waitingCount = scheduler.backlog.isEmpty ? 0 : 1
-        var (isBehind, hasRoundReads) = (false, false)
-        if scheduler.mayHaveWork {
-            for index in shards.indices {
-                if !shards[index].roundReads.isEmpty { hasRoundReads = true }
-                guard shards[index].appliedIndex < shards[index].raft.commitIndex else { continue }
-                isBehind = true
-                if mayApplyNext(of: index), !shards[index].isInBacklog { waitingCount &+= 1 }
-            }
+        var hasRoundReads = false
+        for index in scheduler.takeCandidates() {
+            let isBehind = shards[index].appliedIndex < shards[index].raft.commitIndex
+            guard isBehind || !shards[index].roundReads.isEmpty else { continue }
+            scheduler.notePossibleWork(of: index)
+            if !shards[index].roundReads.isEmpty { hasRoundReads = true }
+            if isBehind, mayApplyNext(of: index), !shards[index].isInBacklog { waitingCount &+= 1 }
         }
-        let first = scheduler.beginPass(shardCount: shards.count)
+        let (first, candidates) = (scheduler.beginPass().rawValue, scheduler.candidates)
         guard waitingCount > 0 || hasRoundReads else {
-            return scheduler.endPass(mayHaveWork: isBehind, hasRunnableWork: hasReadsToServe)
+            return scheduler.endPass(hasRunnableWork: hasReadsToServe)
         }
-        for step in 0..<shards.count {
-            let index = ShardIndex(
-                first + step < shards.count ? first + step : first + step - shards.count)
+        let (count, end) = (candidates.count, candidates.upperBound.rawValue)
+        for position in first..<first + count {
+            let index = ShardIndex(position < end ? position : position - count)
             guard mayApply(index), !shards[index].isInBacklog else { continue }
             if budget > 0 {
                 budget -= apply(
@@ -48,18 +46,18 @@ extension Replicas: ApplyHost {
             waitingCount -= 1
         }
         applyBacklog(budget: budget, now: now, using: &services)
-        var (mayHaveWork, hasRunnableWork) = (false, hasReadsToServe)
-        for index in shards.indices where !shards[index].isRetired {
+        var hasRunnableWork = hasReadsToServe
+        for index in scheduler.takeCandidates() where !shards[index].isRetired {
             if shards[index].appliedIndex < shards[index].raft.commitIndex {
-                mayHaveWork = true
+                scheduler.notePossibleWork(of: index)
                 if mayApplyNext(of: index) { hasRunnableWork = true }
             }
             if !shards[index].roundReads.isEmpty {
-                mayHaveWork = true
+                scheduler.notePossibleWork(of: index)
                 serveConfirmedReads(of: index, now: now, using: &services)
             }
         }
-        scheduler.endPass(mayHaveWork: mayHaveWork, hasRunnableWork: hasRunnableWork)
+        scheduler.endPass(hasRunnableWork: hasRunnableWork)
     }
 
     private var hasReadsToServe: Bool {

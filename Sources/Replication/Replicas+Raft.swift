@@ -407,7 +407,7 @@ extension Replicas {
     mutating func handleRaftEffects(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
-        scheduler.notePossibleWork()
+        scheduler.notePossibleWork(of: index)
         guard !raftEffects.isEmpty else {
             // A transfer to a follower that can't be sent anything yet starts without an effect.
             if shards[index].raft.isTransferring { shards[index].viewTurn = 0 }

@@ -15,8 +15,8 @@ package struct ApplyScheduler {
 
     /// Whether the last pass left work that can be done at once.
     package private(set) var hasRunnableWork = false
-    /// Whether a shard may have unapplied committed entries, or reads that wait for a heartbeat round.
-    private(set) var mayHaveWork = true
+    /// Covers the shards that may have unapplied committed entries, or reads that wait for a heartbeat round.
+    private(set) var candidates = ShardIndex(0)..<ShardIndex(0)
     /// When a worker thread last had a shard's state.
     package private(set) var lastJobAt = Instant.zero
     private(set) var backlog = BacklogQueue()
@@ -28,21 +28,30 @@ package struct ApplyScheduler {
     // MARK: Passes
 
     /// Must follow each call of a Raft group.
-    mutating func notePossibleWork() { mayHaveWork = true }
+    mutating func notePossibleWork(of index: ShardIndex) {
+        let end = ShardIndex(index.rawValue + 1)
+        candidates =
+            candidates.isEmpty
+            ? index..<end : min(candidates.lowerBound, index)..<max(candidates.upperBound, end)
+    }
 
-    /// Returns the position of the shard to apply first.
-    mutating func beginPass(shardCount: Int) -> Int {
+    /// Returns the candidate to apply first.
+    mutating func beginPass() -> ShardIndex {
         defer { firstSkipped = 0 }
-        return firstSkipped < shardCount ? firstSkipped : 0
+        return candidates.contains(ShardIndex(firstSkipped))
+            ? ShardIndex(firstSkipped) : candidates.lowerBound
+    }
+
+    /// The caller notes again those that still have work.
+    mutating func takeCandidates() -> Range<ShardIndex> {
+        exchange(&candidates, with: ShardIndex(0)..<ShardIndex(0))
     }
 
     mutating func skip(_ index: ShardIndex) {
         if firstSkipped == 0 { firstSkipped = index.rawValue }
     }
 
-    mutating func endPass(mayHaveWork: Bool, hasRunnableWork: Bool) {
-        (self.mayHaveWork, self.hasRunnableWork) = (mayHaveWork, hasRunnableWork)
-    }
+    mutating func endPass(hasRunnableWork: Bool) { self.hasRunnableWork = hasRunnableWork }
 
     // MARK: Backlog
 
@@ -126,6 +135,7 @@ package struct ApplyScheduler {
     /// Lets the job's entry continue with the request's resulting context.
     mutating func endJob(_ job: WorkerJob, context: ExecutionContext, now: Instant) {
         partial[position(of: job.shard)].resume(after: job.request, context: context)
-        (mayHaveWork, lastJobAt) = (true, now)
+        notePossibleWork(of: job.shard)
+        lastJobAt = now
     }
 }

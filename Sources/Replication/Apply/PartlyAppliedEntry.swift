@@ -24,20 +24,23 @@ struct PartlyAppliedEntry: Sendable {
     /// Why this release can't apply the rest.
     var unknown: String?
 
+    @inline(always)
     init(_ entry: LogEntry, of shard: ShardIndex, kind: StateMachine.Kind, batch: consuming Batch?)
     {
         let header =
             entry.kind == .command && kind == .shard
             ? try? EntryPayload.header(of: entry.payload.span) : nil
-        self.shard = shard
-        self.entry = entry
-        self.batch = batch
-        commandCount = header?.commandCount ?? 0
-        seed = header?.seed ?? 0
-        context = ExecutionContext(
+        // Changing a field afterwards would copy the whole value.
+        var context = ExecutionContext(
             now: entry.stamp, index: entry.index.rawValue,
             featureVersion: header?.featureVersion ?? 0)
         context.isOfEntry = true
+        self.shard = shard
+        self.entry = entry
+        self.batch = consume batch
+        commandCount = header?.commandCount ?? 0
+        seed = header?.seed ?? 0
+        self.context = context
     }
 
     var isDone: Bool {
