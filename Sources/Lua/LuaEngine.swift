@@ -190,8 +190,8 @@ package import RESP
         answer.buffer.truncate(to: 0)
         recordedCount = 0
         let result = withoutActuallyEscaping(call) { call in
-            var host = Host(
-                engine: self, call: call, check: job.check, records: isInline,
+            var host = unsafe Host(
+                reference: .passUnretained(self), call: call, check: job.check, records: isInline,
                 replyLimit: max(Self.memoryLimit, job.memoryLimit / 2),
                 endsAtLongReply: job.endsAtLongReply)
             return unsafe withUnsafeMutablePointer(to: &host) { host in
@@ -275,13 +275,17 @@ package import RESP
     package static var beyondLimits: Int { 1 << 60 }
 
     /// What C calls back while a script runs.
-    private struct Host {
-        let engine: LuaEngine
+    ///
+    /// Safe: it exists only during a method of its engine, so that reference needn't be counted.
+    @safe private struct Host {
+        let reference: Unmanaged<LuaEngine>
         let call: Call
         let check: ((Span<UInt8>) -> (isAllowed: Bool, work: Int))?
         let records: Bool
         let replyLimit: Int
         let endsAtLongReply: Bool
+
+        private var engine: LuaEngine { unsafe reference.takeUnretainedValue() }
 
         static func functions(_ host: UnsafeMutablePointer<Host>) -> martlet_lua_host {
             var functions = unsafe martlet_lua_host(
@@ -320,6 +324,15 @@ package import RESP
 
         private func answer(
             _ request: UnsafeBufferPointer<UInt8>, version: Int32
+        ) -> martlet_lua_answer {
+            unsafe reference._withUnsafeGuaranteedRef {
+                unsafe answer(request, version: version, by: $0)
+            }
+        }
+
+        @inline(always)
+        private func answer(
+            _ request: UnsafeBufferPointer<UInt8>, version: Int32, by engine: LuaEngine
         ) -> martlet_lua_answer {
             if !records {
                 if engine.replayedCount < engine.replayed.calls.count {

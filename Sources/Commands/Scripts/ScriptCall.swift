@@ -59,6 +59,7 @@ package struct ScriptCall {
     /// Refuses a script whose flags don't allow it to run.
     ///
     /// - Returns: Whether commands that need memory are refused until it has written.
+    @inline(always)
     package func admit(asRead: Bool, _ context: borrowing ExecutionContext) throws(CommandError)
         -> Bool
     {

@@ -293,14 +293,12 @@ extension Replicas {
         _ session: SessionIndex, in database: DatabaseID, of index: ShardIndex, now: Moment,
         using services: borrowing LoopServices
     ) -> Bool {
-        let local = shards[index].local
-        let machine = shards[index].ownedMachine
         var isFilled =
             memory.reservations.byteCount
             >= GrowthReservations.window(free: shards[index].view.memoryLeft, limit: memory.limit)
-        if !isFilled, let quota = machine.quota(of: database) {
+        if !isFilled, let quota = shards[index].withMachine({ $0.quota(of: database) }) {
             isFilled =
-                local.memory.reservations.byteCount
+                shards[index].local.memory.reservations.byteCount
                 >= GrowthReservations.window(free: quota.free, limit: quota.limit)
         }
         guard isFilled else { return false }

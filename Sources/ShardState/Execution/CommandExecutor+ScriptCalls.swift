@@ -70,11 +70,13 @@ extension CommandExecutor {
         if machine.discovery.awaitsReply { machine.discovery.keep(reply, row: row) }
     }
 
+    /// `context` is only read; borrowed, it would be copied for each call.
+    ///
     /// - Throws: Why the script may not do that.
     mutating func check(
         _ request: borrowing Request, _ index: Int, from script: inout ScriptRun,
         on machine: ReplicatedState,
-        _ context: borrowing ExecutionContext, work: inout Int
+        _ context: inout ExecutionContext, work: inout Int
     ) throws(CommandError) {
         let row = table.rows[index]
         guard row.acceptsCount(request.count) else {

@@ -63,7 +63,7 @@ extension CommandExecutor {
         on machine: ReplicatedState, _ context: inout ExecutionContext,
         into reply: inout ReplyWriter
     ) throws(CommandError) {
-        var script = try admit(call, request, isRead: isRead, on: machine, context, reply)
+        var script = try admit(call, request, isRead: isRead, on: machine, &context, reply)
         let isOptional = script.canRollBack && !script.mayWrite && !script.counts
         if continuation.script != nil {
             resume(&script)
@@ -112,7 +112,7 @@ extension CommandExecutor {
         else { return }
         record(
             script, call, request, isRead: isRead, hasFailed: reply.errorCount != errorCount,
-            context)
+            &context)
         (context.report.hits, context.report.misses) = (script.hits, script.misses)
         (context.report.work, context.report.commonWork) = (charged, charged)
         if ending != .answered {
@@ -124,7 +124,7 @@ extension CommandExecutor {
     @inline(__always)
     private mutating func admit(
         _ call: ScriptCall, _ request: borrowing Request, isRead: Bool, on machine: ReplicatedState,
-        _ context: borrowing ExecutionContext, _ reply: borrowing ReplyWriter
+        _ context: inout ExecutionContext, _ reply: borrowing ReplyWriter
     ) throws(CommandError) -> ScriptRun {
         let isOfReplicaPort =
             isRead && !call.flags.contains(.noWrites)
@@ -225,7 +225,7 @@ extension CommandExecutor {
     private mutating func record(
         _ script: borrowing ScriptRun, _ call: ScriptCall, _ request: borrowing Request,
         isRead: Bool,
-        hasFailed: Bool, _ context: borrowing ExecutionContext
+        hasFailed: Bool, _ context: inout ExecutionContext
     ) {
         if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
             sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
@@ -464,7 +464,7 @@ extension CommandExecutor {
             guard let row, isCallable(row, request) else {
                 throw CommandError("ERR Unknown Redis command called from script")
             }
-            try check(request, row, from: &script, on: machine, context, work: &workOfPermissions)
+            try check(request, row, from: &script, on: machine, &context, work: &workOfPermissions)
             if !machine.checksOwnership {
                 try call(request, row, from: &script, on: machine, &context, into: &reply)
             } else {

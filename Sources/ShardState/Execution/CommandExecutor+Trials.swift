@@ -105,7 +105,7 @@ extension CommandExecutor {
         guard isCallable(row, request), !table.rows[row].differsByReplica,
             !table.rows[row].drawsAtRandom,
             (try? check(
-                request, row, from: &trial.script, on: machine, context, work: &workOfPermissions))
+                request, row, from: &trial.script, on: machine, &context, work: &workOfPermissions))
                 != nil,
             isOrdinary(request, row, on: machine, context)
         else { return nil }
