@@ -16,7 +16,7 @@ package struct UserTable: Sendable {
     package private(set) var entries = SortedMap<UserName, Entry>()
     /// What ``entries`` were made of.
     private var records = SortedMap<UserName, UserRecord>()
-    private var disabled = DisabledCommands()
+    package private(set) var disabled = DisabledCommands()
     package let setting: PasswordDigest?
     private let isUnlocked: Bool
 
@@ -33,7 +33,10 @@ package struct UserTable: Sendable {
         return entry
     }
 
-    package var hasRestrictions: Bool { entries.values.contains { $0.permissions != nil } }
+    /// Whether a user lacks more than the disabled commands.
+    package var hasRestrictions: Bool {
+        entries.values.contains { $0.permissions?.lacksOnlyDisabled == false }
+    }
 
     /// - Returns: Whether the metadata's users or disabled commands are others than before.
     package mutating func follow(

@@ -10,11 +10,14 @@ package final class UserPermissions: Sendable {
     let bytes: [UInt8]
     /// Only chooses the error for a client. The selectors deny these commands, and ``bytes`` has only those.
     package let disabled: DisabledCommands
+    /// Whether the user may do everything else.
+    package let lacksOnlyDisabled: Bool
 
     /// `nil` for a user who may do everything.
     package init?(
         of user: User, named name: UserName, disabled: DisabledCommands = DisabledCommands()
     ) {
+        lacksOnlyDisabled = user.selectors.contains(where: \.allowsAll)
         let user = user.without(disabled)
         guard !user.selectors.contains(where: \.allowsAll) else { return nil }
         (self.user, selectors, self.disabled) = (name, user.selectors, disabled)
@@ -27,7 +30,7 @@ package final class UserPermissions: Sendable {
         user = UserName(words.first ?? [])
         selectors = User(words: words.dropFirst()).selectors
         self.bytes = bytes
-        disabled = DisabledCommands()
+        (disabled, lacksOnlyDisabled) = (DisabledCommands(), false)
     }
 
     /// Why a request isn't allowed; of several selectors, by the one that came furthest.

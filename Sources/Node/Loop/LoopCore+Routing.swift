@@ -77,7 +77,7 @@ extension LoopCore {
         {
             return routeBlocking(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
-        if case .needsScreening = verdict {
+        if verdict == .needsScreening || services.connections.hasDisabledCommands {
             return screen(request, kind, for: requester, slot: hint, row: &row, now: now)
         }
         return dispatch(request, kind, for: requester, slot: hint, row: &row, now: now)

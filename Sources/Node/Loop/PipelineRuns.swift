@@ -170,7 +170,7 @@ enum PipelineRuns {
             services.channelOwners.usesHub, services.connections[index].isOrdinary,
             services.connections[index].publishedEnd == services.connections[index].replies.next,
             services.connections[index].isStandaloneClient,
-            services.connections[index].permissions == nil,
+            services.connections[index].permissions?.lacksOnlyDisabled != false,
             services.connections[index].muting.isIdle,
             services.connections.replyWaitReason(of: index) == nil,
             let group = services.cluster.channelHub,

@@ -116,6 +116,14 @@ struct AccessControl {
         let disabled =
             services.settings.ignoresDisabledCommands
             ? DisabledCommands() : DisabledCommandsMarker.commands(in: newest)
+        if disabled != users.disabled {
+            services.executor.excludeFromFastPaths(disabled)
+            services.connections.hasDisabledCommands = !disabled.isEmpty
+            // A request that is parsed already may have been given a fast path.
+            for index in services.socketSessions {
+                services.connections[index].firstRequest.forget()
+            }
+        }
         guard users.follow(newest.users, disabled: disabled) else { return false }
         noteRestrictions(&services)
         return true

@@ -33,7 +33,7 @@ package struct Connections: ~Copyable {
     package var clusterPause = ClusterPause() { didSet { noteScreening() } }
     /// Whether a client is subscribed or tracked, or the node has a monitor.
     package var hasListeners = false { didSet { noteScreening() } }
-    /// Whether a user may not do everything, or the users aren't known yet.
+    /// Whether a user's own rules deny something, or the users aren't known yet.
     package var hasRestrictions = false { didSet { noteScreening() } }
     /// Set while the node is cut off from its cluster.
     package var isolation: Isolation? { didSet { noteScreening() } }
@@ -42,6 +42,8 @@ package struct Connections: ~Copyable {
     package var hasSpareClients = false { didSet { noteScreening() } }
     /// Whether one of these concerns requests: looked at with each one.
     package private(set) var needsScreening = false
+    /// If so, general routing screens each request. The fast paths never get one of these commands.
+    package var hasDisabledCommands = false
     /// Parameters that `CONFIG SET` changes.
     package var requestLimits: RequestLimits
     package var queryBufferByteCount: Int

@@ -14,7 +14,7 @@ import Telemetry
 /// Whatever a logged command can reach takes a ``ReplicatedState``. Only the leader's dry runs and estimates take a ``StateMachine``.
 package struct CommandExecutor: ~Copyable {
     private let addressOnly = AddressOnly()
-    package let table = DispatchTable(CommandTable.standard)
+    package private(set) var table = DispatchTable(CommandTable.standard)
     package var calls: CommandCalls
     package var slowLog = SlowLog()
     package var accessLog: AccessLog
@@ -108,6 +108,11 @@ package struct CommandExecutor: ~Copyable {
     @inline(__always)
     package mutating func beginCall(_ row: Int) {
         if !table.rows[row].isBrief { calls.endRunBefore() }
+    }
+
+    /// Leaves the requests of these commands to general routing, which refuses them.
+    package mutating func excludeFromFastPaths(_ disabled: DisabledCommands) {
+        table.mark(disabled)
     }
 
     /// Whether a call may be timed together with the next one.

@@ -72,6 +72,8 @@ package struct DispatchTable: Sendable {
 
         /// Whether a shard reads or writes its one key, the first argument, and that is all that routing must know.
         package var isSimple = false
+        /// See ``DisabledCommands``. It differs between nodes, and only keeps requests off the fast paths.
+        var isDisabled = false
         /// See ``CommandBehavior/Replica/follower``.
         package var isPlainRead = false
         /// Whether an ``EntryBudget`` applies to it: transactions, scripts, and writes that need memory and ``mayGrow``.
@@ -215,6 +217,12 @@ package struct DispatchTable: Sendable {
         partitionRows = firstPartitionRow..<rows.count
         firstTransactionRow = rows.count
         for name in TransactionRequest.Name.allCases { append(name, table) }
+    }
+
+    mutating func mark(_ disabled: DisabledCommands) {
+        for row in 0..<partitionRows.lowerBound {
+            rows[row].isDisabled = disabled.contains(row: row)
+        }
     }
 
     /// Adds the row of a request that clients can't make. It is counted as what it is made for, if at all.

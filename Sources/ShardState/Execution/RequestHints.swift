@@ -25,6 +25,8 @@ package enum FastPath: UInt8, Sendable {
             self = .general
         } else if !row.isSimple {
             self = row.isMessage ? .message : .general
+        } else if row.isDisabled {
+            self = .general
         } else if row.isPlainRead {
             self = .read
         } else {
