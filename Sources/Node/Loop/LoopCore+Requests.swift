@@ -127,7 +127,7 @@ extension LoopCore {
     /// reads all requests of a turn before it serves the first. Replies leave at the end of the turn in any
     /// case.
     ///
-    /// - Returns: Whether `bytes` are exactly one small request. Of a follower's pipeline, only the first request's parse is kept.
+    /// - Returns: Whether `bytes` are exactly one small request with an argument. Otherwise only the first request's parse is kept.
     private mutating func arrive(_ bytes: Span<UInt8>, of index: SessionIndex) -> Bool {
         guard bytes.count <= arrivalByteLimit,
             services.connections[index].partial.isEmpty
@@ -136,17 +136,16 @@ extension LoopCore {
         var frame = RequestFrame()
         guard
             case .complete(let byteCount)? = try? services.connections.parser(for: index).parse(
-                bytes, into: &frame), frame.count > 1,
-            byteCount == bytes.count
-                || followerReads.follower(of: database, replicas) != nil
-                    && !services.cluster.routesByRules(database)
+                bytes, into: &frame)
         else { return false }
         let request = Request(bytes: bytes.extracting(first: byteCount), frame: frame)
-        let name = request[1]
-        let slot = database.slot ?? SlotID(key: name)
-        var hints = RequestHints(slot: database.isSharded ? slot : nil)
+        var hints = RequestHints(
+            slot: database.isSharded && request.count > 1 ? SlotID(key: request[1]) : nil)
         services.executor.classify(
             request, byteLimit: services.settings.limits.writeByteCount, &hints)
+        services.connections[index].firstRequest.keep(request, hints)
+        guard byteCount == bytes.count, request.count > 1, let slot = database.slot ?? hints.slot
+        else { return false }
         // A pipelined or large `PUBLISH` would overtake a deferred subscription.
         if hints.path == .general, hints.row >= 0,
             case .session(let command) = services.executor.table.rows[Int(hints.row)].kind,
@@ -154,8 +153,7 @@ extension LoopCore {
         {
             return false
         }
-        services.connections[index].firstRequest.keep(request, hints)
-        guard byteCount == bytes.count else { return false }
+        let name = request[1]
         let routed =
             services.cluster.spreads(database) ? services.cluster.slot(byRules: name) : slot
         replicas.awaitKey(name, at: KeyLocation(slot: routed, database: database))
@@ -304,21 +302,22 @@ extension LoopCore {
     ) -> (mayHaveKeys: Bool, mayHaveRun: Bool) {
         var (mayHaveKeys, mayHaveRun) = (true, false)
         services.connections.areKeysPrefetched = arrival != nil
-        if services.connections[index].firstRequest.isKept,
-            services.connections[index].firstRequest.byteCount == bytes.count
-        {
-            ahead.append(services.connections[index].firstRequest)
-            // A follower serves it as a run of one.
-            mayHaveRun = arrival == nil && ahead.peek()?.note.path == .read
+        let end = services.connections[index].firstRequest.byteCount
+        if !services.connections[index].firstRequest.isKept || end > bytes.count {
+            if arrival != nil {
+                ahead.append(.none, services.connections[index].firstRequest.hints)
+            }
         } else if arrival != nil {
-            ahead.append(.none, services.connections[index].firstRequest.hints)
-        } else if services.connections[index].firstRequest.isKept,
-            case let row = Int(services.connections[index].firstRequest.hints.row), row >= 0,
-            !services.executor.table.rows[row].alwaysBlocks,
-            case let end = services.connections[index].firstRequest.byteCount, end < bytes.count
-        {
             ahead.append(services.connections[index].firstRequest)
-            if bytes.count > pipelineByteCount {
+        } else {
+            ahead.append(firstOf: bytes, of: index, &services)
+            let row = Int(services.connections[index].firstRequest.hints.row)
+            if end == bytes.count {
+                // A follower serves it as a run of one.
+                mayHaveRun = ahead.peek()?.note.path == .read
+            } else if bytes.count > pipelineByteCount,
+                row < 0 || !services.executor.table.rows[row].alwaysBlocks
+            {
                 _ = replicas.prefetchKeys(
                     of: bytes.extracting(end...), by: services.connections.parser(for: index),
                     database: services.connections[index].database, into: &ahead, using: services)

@@ -76,9 +76,7 @@ struct FollowerReads: ~Copyable {
         guard add(Self.waiter(index, byteCount: byteCount, services), to: shard, now: now, services)
         else { return false }
         // The rules may change meanwhile.
-        if services.connections[index].firstRequest.hints.slot != nil {
-            services.connections[index].firstRequest.forget()
-        }
+        services.connections[index].firstRequest.setSlot(nil)
         services.connections[index].partial = PartialRequest()
         services.connections[index].waitReason = .readIndex
         return true

@@ -135,6 +135,21 @@ struct IncomingBatch {
 }
 
 extension RequestsAhead<RequestHints> {
+    /// Appends the session's kept request, with which `input` begins. Under spread rules, a run needs its slot.
+    @inline(always)
+    mutating func append(
+        firstOf input: Span<UInt8>, of index: SessionIndex, _ services: inout LoopServices
+    ) {
+        if services.cluster.routesByRules(services.connections[index].database),
+            case let first = services.connections[index].firstRequest,
+            first.hints.path.isSimple, first.hints.slot == nil
+        {
+            let slot = services.cluster.slot(byRules: first.request(in: input)[1])
+            services.connections[index].firstRequest.setSlot(slot)
+        }
+        append(services.connections[index].firstRequest)
+    }
+
     /// The request at the start of `bytes`. Once all parsed requests are used, it parses more and prefetches their keys.
     @inline(always)
     mutating func next(

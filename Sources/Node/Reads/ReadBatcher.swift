@@ -199,7 +199,7 @@ struct ReadBatcher: ~Copyable {
         if services.connections[index].firstRequest.isKept,
             services.connections[index].firstRequest.byteCount <= bytes.count
         {
-            ahead.append(services.connections[index].firstRequest)
+            ahead.append(firstOf: bytes, of: index, &services)
         }
         var (used, row, areBrief, isLocal) = (0, 0, true, true)
         reads.removeAll(keepingCapacity: true)

@@ -96,5 +96,8 @@ package struct FirstRequest: Sendable {
             arguments: arguments.span.extracting(first: argumentCount))
     }
 
+    /// Sets the slot by the current spread rules, or drops it before a wait in which they may change.
+    package mutating func setSlot(_ slot: SlotID?) { hints.slot = slot }
+
     package mutating func forget() { (argumentCount, hints) = (0, RequestHints()) }
 }
