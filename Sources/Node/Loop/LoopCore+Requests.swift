@@ -516,6 +516,7 @@ extension LoopCore {
         if requester.sequence == nil { services.statistics.commands += 1 }
         services.connections[index].noteCommand(row)
         let isWrite = services.executor.table.rows[row].kind.isWrite
+        if isWrite { services.connections.possibleWriteCount &+= 1 }
         let sequence = services.connections[index].replies.next
         let done: Disposition? =
             if !isWrite {

@@ -66,6 +66,12 @@ extension LoopCore {
         }
         services.connections[index].noteCommand(found)
         row = found
+        if services.connections.mayReadStale {
+            if !command.isPlainRead { followerReads.endStaleReads() }
+            if !StaleReads.isHarmless(command.kind) {
+                services.connections.possibleWriteCount &+= 1
+            }
+        }
         let database = services.connections[index].database
         let shardSlot = services.connections[index].shardSlot
         let isSpread = services.cluster.hasSpreadKeys && queuingDatabase(of: index) == .whole(0)

@@ -70,6 +70,7 @@ enum PipelineRuns {
             used += run.byteCount
             services.statistics.commands += run.count
             services.connections[index].noteCommand(Int(row))
+            if run.isWrite { services.connections.possibleWriteCount &+= 1 }
         }
         return used
     }
@@ -140,6 +141,7 @@ enum PipelineRuns {
         }
         ahead.skip(count)
         services.statistics.commands += count
+        services.connections.possibleWriteCount &+= count
         if count > 0 { services.connections[index].noteCommand(Int(operation.row)) }
         return used
     }

@@ -40,8 +40,8 @@ struct FollowerReads: ~Copyable {
     private var followers = TypedArray<ShardIndex, Follower>()
     /// Includes all followers whose queues aren't idle.
     private var active: [ShardIndex] = []
-    /// Set while a session's input is executed at a read index.
-    private var grant: (session: SessionIndex, shard: ShardIndex, clock: Int64)?
+    /// Set while a session's input is executed at a read index, or on a follower that is fresh enough.
+    private var grant: (session: SessionIndex, shard: ShardIndex, clock: Int64, isStale: Bool)?
     /// Whether the read index can't be used in database 0, where it could reorder reads of different shards.
     private var isGrantOutdated = false
     var accesses = KeyAccesses()
@@ -184,7 +184,7 @@ struct FollowerReads: ~Copyable {
                     services.connections[index].receivedByteCount - waiter.receivedByteCount
                 guard services.connections[index].input.count > laterByteCount else { continue }
                 services.connections[index].waitReason = nil
-                grant = (index, shard, clock)
+                grant = (index, shard, clock, isStale: false)
                 isGrantOutdated =
                     services.cluster.hasHadRules
                     && (waiter.usedByteCount != services.connections[index].usedByteCount
@@ -206,20 +206,25 @@ struct FollowerReads: ~Copyable {
         return incoming.isCurrent(batch.sender) ? batch : nil
     }
 
-    /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``revoke()``.
+    /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``endStaleReads()``.
     mutating func admit(
         _ index: SessionIndex, to shard: ShardIndex, now: Moment, _ replicas: borrowing Replicas,
         _ services: borrowing LoopServices
     ) {
         // With the present time, a key is not served after its deadline.
-        grant = (index, shard, replicas.shards[shard].stamp(now: now))
+        grant = (index, shard, replicas.shards[shard].stamp(now: now), isStale: true)
         isGrantOutdated =
             services.cluster.hasHadRules
             && replicas.shards[shard].ownedMachine.spreadRules.version
                 < services.cluster.spreadRules.version
     }
 
-    mutating func revoke() { grant = nil }
+    /// Called before any request that is not a plain read. A write on a fast path needs no call: it either leaves a reply
+    /// pending, or goes through ``noteRequest(to:)``.
+    @inline(always)
+    mutating func endStaleReads() {
+        if grant?.isStale == true { grant = nil }
+    }
 
     /// A request in database 0 goes to `shard`. Another shard's reply may be newer than the read index.
     mutating func noteRequest(to shard: ShardIndex?) {

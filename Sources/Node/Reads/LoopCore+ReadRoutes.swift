@@ -24,46 +24,40 @@ extension LoopCore {
             services.connections.mayReadStale && services.connections[index].hasSocket
         let bound = tracksWrites ? staleReads.bound(of: index, services) : 0
         let knowsUsers = if case .current = access.knowledge { true } else { false }
-        var (used, mayBeStale) = (0, true)
-        while true {
-            let (rest, arrival) = (bytes.extracting(droppingFirst: used), used == 0 ? arrival : nil)
-            let isSuspended: Bool
-            switch ReadRoute(
-                of: rest, from: index, bound: mayBeStale ? bound : 0, mayBatch: knowsUsers,
-                now: now,
-                followerReads, &staleReads, &batcher, replicas, subscribers, &services)
+        var followerReadCount: Int?
+        switch ReadRoute(
+            of: bytes, from: index, bound: bound, mayBatch: knowsUsers, now: now, followerReads,
+            &staleReads, &batcher, replicas, subscribers, &services)
+        {
+        case .leaders: break
+        case .follower(let shard):
+            if followerReads.suspend(index, byteCount: bytes.count, on: shard, now: now, &services)
             {
-            case .leaders: isSuspended = false
-            case .follower(let shard):
-                isSuspended = followerReads.suspend(
-                    index, byteCount: rest.count, on: shard, now: now, &services)
-            case .batchToFollower(let follower, let staleness):
-                isSuspended = batcher.add(
-                    rest, of: index, to: follower, staleness, now: now, &replicas, &services)
-            case .batchToLeaders:
-                isSuspended = batcher.add(
-                    rest, of: index, to: nil, nil, now: now, &replicas, &services)
-            case .staleFollower(let shard, let byteCount):
-                let before = services.statistics.followerReads
-                followerReads.admit(index, to: shard, now: now, replicas, services)
-                let count = executeRequests(
-                    in: rest.extracting(first: byteCount), of: index, after: arrival, now: now)
-                followerReads.revoke()
-                services.statistics.staleReads += services.statistics.followerReads - before
-                (used, mayBeStale) = (used + count, count == byteCount)
-                guard used < bytes.count, services.connections[index].takesRequests,
-                    services.connections[index].waitReason == nil
-                else { return used }
-                continue
+                return 0
             }
-            if isSuspended { return used }
-            let count = executeRequests(in: rest, of: index, after: arrival, now: now)
-            if tracksWrites,
-                bound == 0 || !StaleReads.areHarmless(rest.extracting(first: count), services)
+        case .batchToFollower(let follower, let staleness):
+            if batcher.add(
+                bytes, of: index, to: follower, staleness, now: now, &replicas, &services)
             {
-                services.connections[index].noteUnfinishedWrites()
+                return 0
             }
-            return used + count
+        case .batchToLeaders:
+            if batcher.add(bytes, of: index, to: nil, nil, now: now, &replicas, &services) {
+                return 0
+            }
+        case .staleFollower(let shard):
+            followerReadCount = services.statistics.followerReads
+            followerReads.admit(index, to: shard, now: now, replicas, services)
         }
+        let writeCount = services.connections.possibleWriteCount
+        let used = executeRequests(in: bytes, of: index, after: arrival, now: now)
+        if let followerReadCount {
+            followerReads.endStaleReads()
+            services.statistics.staleReads += services.statistics.followerReads - followerReadCount
+        }
+        if tracksWrites, bound == 0 || services.connections.possibleWriteCount != writeCount {
+            services.connections[index].noteUnfinishedWrites()
+        }
+        return used
     }
 }

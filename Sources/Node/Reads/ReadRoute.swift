@@ -13,8 +13,8 @@ enum ReadRoute {
     case leaders
     /// The input waits for a read index, and is then executed on this event loop's follower.
     case follower(ShardIndex)
-    /// This event loop's follower is fresh enough for the client, and serves so many bytes at once.
-    case staleFollower(ShardIndex, byteCount: Int)
+    /// This event loop's follower is fresh enough for the client, and serves the leading plain reads at once.
+    case staleFollower(ShardIndex)
     /// The input is copied into a batch for another node's follower.
     case batchToFollower(RemoteFollowers.Follower, ReadBatch.Staleness?)
     /// The input is copied into batches for the leaders of its spread keys.
@@ -39,9 +39,7 @@ enum ReadRoute {
         if let follower, let staleness,
             staleReads.isFresh(follower, for: staleness, now: now.boot, replicas, services)
         {
-            let rest = input.extracting(droppingFirst: first.byteCount)
-            let byteCount = first.byteCount + StaleReads.runByteCount(of: rest, services)
-            self = .staleFollower(follower, byteCount: byteCount)
+            self = .staleFollower(follower)
             return
         }
         if let follower,

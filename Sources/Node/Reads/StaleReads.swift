@@ -2,7 +2,6 @@ import Commands
 import Consensus
 import NodeProtocol
 import Primitives
-import RESP
 import Replication
 import Sessions
 import ShardState
@@ -14,8 +13,6 @@ import ShardState
 struct StaleReads {
     /// Tells these probes from the requests of ``ReadIndexQueue``.
     private static var probeMark: UInt64 { 1 << 63 | 1 << 62 }
-    /// Input is examined in pieces, so that a long pipeline isn't parsed again whenever it has to wait.
-    private static var runByteLimit: Int { 64 << 10 }
 
     var rules = StalenessRules()
     private var followers = SortedMap<ShardIndex, Freshness>()
@@ -46,41 +43,13 @@ struct StaleReads {
         return ReadBatch.Staleness(boundMilliseconds: bound, ageNanoseconds: age)
     }
 
-    /// The length of the plain reads at the start of `input`.
-    static func runByteCount(of input: Span<UInt8>, _ services: borrowing LoopServices) -> Int {
-        prefix(of: input.extracting(first: runByteLimit), services) { $0.isPlainRead }
-    }
-
-    /// Whether executed requests have certainly written nothing.
-    static func areHarmless(_ requests: Span<UInt8>, _ services: borrowing LoopServices) -> Bool {
-        let byteCount = prefix(of: requests, services) { row in
-            switch row.kind {
-            case .read, .session(.ping), .session(.select), .session(.scan): true
-            case .write, .session: false
-            }
+    /// Whether a request of this command certainly writes nothing.
+    @inline(always)
+    static func isHarmless(_ kind: DispatchTable.Kind) -> Bool {
+        switch kind {
+        case .read, .session(.ping), .session(.select), .session(.scan): true
+        case .write, .session: false
         }
-        return byteCount == requests.count
-    }
-
-    /// The length of the whole requests at the start of `bytes` whose commands meet a condition.
-    private static func prefix(
-        of bytes: Span<UInt8>, _ services: borrowing LoopServices,
-        while isWanted: (DispatchTable.Row) -> Bool
-    ) -> Int {
-        var used = 0
-        var frame = RequestFrame()
-        while used < bytes.count {
-            let rest = bytes.extracting(droppingFirst: used)
-            guard
-                case .complete(let byteCount)? = try? RequestParser(limits: .unlimited).parse(
-                    rest, into: &frame),
-                let row = services.executor.table.find(
-                    Request(bytes: rest.extracting(first: byteCount), frame: frame)),
-                isWanted(services.executor.table.rows[row])
-            else { break }
-            used += byteCount
-        }
-        return used
     }
 
     // MARK: Followers

@@ -59,6 +59,8 @@ package struct Connections: ~Copyable {
     package var closesOnFailover = false
     /// Whether any client may allow stale reads. It stays set, so that no write goes unnoticed afterwards.
     package var mayReadStale = false
+    /// Advances with each request, or run of requests, that may write. Stale reads must not overtake those.
+    package var possibleWriteCount = 0
     private var cancelledWaits: [CancelledWait] = []
     /// The time of the last tick.
     package var tickedAt = Instant.zero
