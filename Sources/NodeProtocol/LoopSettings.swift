@@ -1,3 +1,4 @@
+import Commands
 import Consensus
 import Journal
 import Primitives
@@ -62,8 +63,8 @@ package struct LoopSettings: Sendable {
     /// How much work requests may cause in one turn (``LoopServices/workInTurn``); then the others wait for
     /// the next turn.
     package var turnWorkByteCount = 4 << 20
-    /// The ``CommandReport/work`` after which a request continues on a worker thread: about 10 ms.
-    package var inlineWork = 8 << 20
+    /// The ``CommandReport/work`` after which a request continues on a worker thread.
+    package var inlineWork = ExecutionContext.standardInlineWork
     /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
     package var processByteLimit: Int?
     /// For the simulator: a fixed allowance of scripts in bytes, instead of one by free memory.

@@ -7,6 +7,8 @@ extension ExecutionContext {
     /// Whether commands that would block the event loop for long are refused, instead of being moved to a worker thread.
     package var hasElementLimits: Bool { featureVersion < FeatureVersion.longCommands }
 
+    /// The default limit for a request on an event loop: about 10 ms.
+    package static var standardInlineWork: Int { 8 << 20 }
     /// Work that takes about a third of a second.
     private static let passLimit = 256 << 20
     /// The work of writing a short string to a reply.

@@ -1,12 +1,13 @@
 import Commands
 import Primitives
 import RESP
+import Search
 
 /// How points, units and distances are read and written.
 extension GeoPoint {
     init(parsing longitude: Span<UInt8>, _ latitude: Span<UInt8>) throws(CommandError) {
         self.init(longitude: try longitude.score(), latitude: try latitude.score())
-        guard self.longitude.magnitude <= 180, self.latitude.magnitude <= Self.latitudeLimit else {
+        guard Coordinates.areValid(longitude: self.longitude, latitude: self.latitude) else {
             throw CommandError(
                 "ERR invalid longitude,latitude pair "
                     + "\(self.longitude.withSixDecimals),\(self.latitude.withSixDecimals)")

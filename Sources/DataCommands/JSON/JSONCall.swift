@@ -53,7 +53,9 @@ struct JSONCall {
         }
         if scannedByteCount > 0 {
             // An outline is optional, so it doesn't use the higher limit of a read that can't move to a worker thread.
-            let limit = context.inlineWork == .max ? .max : min(context.inlineWork, 8 << 20)
+            let limit =
+                context.inlineWork == .max
+                ? .max : min(context.inlineWork, ExecutionContext.standardInlineWork)
             context.report.work += keyspace.noteScans(
                 byteCount: scannedByteCount, at: place, workLimit: limit - context.report.work)
         }

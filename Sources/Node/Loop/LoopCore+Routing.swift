@@ -178,9 +178,7 @@ extension LoopCore {
         let isWrite = services.executor.table.rows[row].kind.isWrite
         var frame = RequestFrame()
         guard
-            let bytes = IndexRequests.adapted(
-                request, services.executor.table.commands[row],
-                for: services.connections[requester.session].client),
+            let bytes = IndexRequests.adapted(request, row, of: requester.session, services),
             services.executor.parseKept(bytes.span, into: &frame) == row
         else { return send(request, row, isWrite: isWrite, at: location, for: requester, now: now) }
         return send(

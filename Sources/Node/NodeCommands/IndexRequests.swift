@@ -1,13 +1,19 @@
 import Commands
+import Primitives
 import RESP
 import Sessions
+import ShardState
 
 /// Asks for the reply shapes of `FT.*` that a client's library can read. Both of these libraries speak RESP3 by default.
 enum IndexRequests {
     /// The request to send instead; `nil` if it stays as it is.
-    static func adapted(_ request: borrowing Request, _ command: Command, for client: ClientState?)
-        -> [UInt8]?
-    {
+    static func adapted(
+        _ request: borrowing Request, _ row: Int, of session: SessionIndex,
+        _ services: borrowing LoopServices
+    ) -> [UInt8]? {
+        let (command, client) = (
+            services.executor.table.commands[row], services.connections[session].client
+        )
         let isInfo = command.name == "ft.info" && request.count == 2
         guard isInfo || command.name == "ft.search" else { return nil }
         let option: String

@@ -135,9 +135,7 @@ extension LoopCore {
             return answerQueued(requester)
         }
         if command.indexUse != nil,
-            let adapted = IndexRequests.adapted(
-                request, services.executor.table.commands[row],
-                for: services.connections[index].client)
+            let adapted = IndexRequests.adapted(request, row, of: index, services)
         {
             services.connections[index].transaction.queue(
                 adapted.span, isWrite: kind.isWrite, mayGrow: command.mayGrow, at: location)

@@ -9,11 +9,13 @@ package struct Coordinates: Sendable {
     package let longitude: Double
     package let latitude: Double
 
-    /// Like `GEOADD`, it accepts only what the Web Mercator projection covers.
+    /// Whether the Web Mercator projection covers a point. `GEOADD` and indexes accept no others.
+    package static func areValid(longitude: Double, latitude: Double) -> Bool {
+        longitude.magnitude <= 180 && latitude.magnitude <= latitudeLimit
+    }
+
     init?(longitude: Double, latitude: Double) {
-        guard longitude.magnitude <= 180, latitude.magnitude <= Self.latitudeLimit else {
-            return nil
-        }
+        guard Self.areValid(longitude: longitude, latitude: latitude) else { return nil }
         (self.longitude, self.latitude) = (longitude, latitude)
     }
 
