@@ -542,35 +542,6 @@ package struct Connections: ~Copyable {
         }
     }
 
-    /// Sends a client something that is no reply, ahead of those that are pending. Not while a reply is being written.
-    ///
-    /// - Returns: `false`, and nothing is sent, when ``Session/unreadPushByteCount`` would exceed `limit`.
-    package mutating func push(_ bytes: Span<UInt8>, to index: SessionIndex, limit: Int = .max)
-        -> Bool
-    {
-        guard sessions[index].takesRequests else { return true }
-        let byteCount = sessions[index].unreadPushByteCount + bytes.count
-        guard byteCount <= limit else { return false }
-        sessions[index].pushedByteCount = byteCount
-        sessions[index].output.append(copying: bytes)
-        listForOutput(index)
-        return true
-    }
-
-    /// The same without a copy.
-    package mutating func push(_ message: SharedMessage, to index: SessionIndex, limit: Int) -> Bool
-    {
-        guard sessions[index].takesRequests else { return true }
-        let byteCount = sessions[index].unreadPushByteCount + message.bytes.count
-        guard byteCount <= limit else { return false }
-        sessions[index].pushedByteCount = byteCount
-        let earlier = sessions[index].output.take()
-        sessions[index].replies.chunks.append(earlier)
-        budget.addDuplicates(sessions[index].replies.chunks.append(message))
-        listForOutput(index)
-        return true
-    }
-
     /// Hands out the sessions with subrequests of which one was answered.
     package mutating func takeAnswered() -> [SessionIndex] {
         var taken: [SessionIndex] = []
@@ -588,60 +559,6 @@ package struct Connections: ~Copyable {
             if sessions[index].unsentByteCount > ClientBudget.smallByteCount { recount(index) }
             effects.append(.clientOutput(id(of: index)))
         }
-    }
-
-    /// Hands out the session's unsent bytes.
-    ///
-    /// - Parameters:
-    ///   - index: The session.
-    ///   - send: Gets the bytes; says how many of them the socket took.
-    /// - Returns: How many it took.
-    package mutating func sendOutput(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
-        if sessions[index].replies.chunks.byteCount > 0 { return sendChunks(of: index, send) }
-        var output = ByteBuffer()
-        swap(&output, &sessions[index].output)
-        var first = sessions[index].sentByteCount
-        let sent = send(output.span.extracting(first..<output.count))
-        first += sent
-        if first == output.count {
-            output.releaseContents()
-            first = 0
-        } else if first >= output.count / 2 {
-            // Moving the rest only when half is sent keeps the cost of a long reply linear.
-            output.removeFirst(first)
-            first = 0
-        }
-        swap(&output, &sessions[index].output)
-        sessions[index].sentByteCount = first
-        if sent > 0 { noteOutput(of: index, taken: sent) }
-        return sent
-    }
-
-    @inline(__always)
-    private mutating func noteOutput(of index: SessionIndex, taken byteCount: Int) {
-        sessions[index].noteOutputTaken()
-        if sessions[index].isBudgeted {
-            sessions[index].deliveredByteCount &+= byteCount
-            recount(index)
-        }
-        wake(index)
-    }
-
-    @inline(never)
-    private mutating func sendChunks(of index: SessionIndex, _ send: (Span<UInt8>) -> Int) -> Int {
-        var total = 0
-        while let chunk = sessions[index].replies.chunks.first {
-            let sent = send(chunk.span.extracting(sessions[index].sentByteCount...))
-            total += sent
-            sessions[index].sentByteCount += sent
-            guard sessions[index].sentByteCount == chunk.count else { break }
-            budget.addDuplicates(sessions[index].replies.chunks.removeFirst())
-            sessions[index].sentByteCount = 0
-        }
-        if total > 0 { noteOutput(of: index, taken: total) }
-        let isOutputNext =
-            sessions[index].replies.chunks.byteCount == 0 && !sessions[index].output.isEmpty
-        return isOutputNext ? total + sendOutput(of: index, send) : total
     }
 
     /// The clients that have taken none of their output for too long, though there is much of it, and for how
