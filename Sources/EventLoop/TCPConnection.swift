@@ -137,6 +137,13 @@ package import Primitives
         set(shortestRetransmissionTimeout, 50_000)
     }
 
+    package func perform(_ action: AcknowledgementPacer.Action) {
+        guard isOpen else { return }
+        // Any value but 0 sends a pending acknowledgement, and an even one then goes on delaying.
+        set(TCP_QUICKACK, action == .stopDelaying ? 1 : 2)
+        if action == .delay { set(TCP_QUICKACK, 0) }
+    }
+
     /// Sets an option of TCP; an older kernel may not know it.
     private func set(_ option: Int32, _ value: Int32) {
         var value = value

@@ -27,6 +27,7 @@ final class IncomingLink {
     private var spareFrames: [PeerFrame] = []
     /// `nil` from an earlier release.
     private var cipher: LinkCipher?
+    private var pacer = AcknowledgementPacer()
     private var embargo: CopyProbation.Embargo?
 
     init(
@@ -187,6 +188,11 @@ final class IncomingLink {
             }
         } catch {
             failure = error
+        }
+        if let action = pacer.noteRead(
+            messageCount: frames.count, byteCount: bytes.count, now: SystemClock.sinceBoot)
+        {
+            connection.perform(action)
         }
         if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
         frames.reverse()
