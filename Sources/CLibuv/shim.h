@@ -1,6 +1,7 @@
 #include <linux/stat.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -72,6 +73,9 @@ static inline int martlet_set_direct(int file, int is_direct) {
     int flags = fcntl(file, F_GETFL);
     return flags < 0 ? flags : fcntl(file, F_SETFL, is_direct ? flags | __O_DIRECT : flags & ~__O_DIRECT);
 }
+
+/* An eventfd that doesn't block and isn't inherited. */
+static inline int martlet_make_eventfd(void) { return eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC); }
 
 /* Whether a path is on ext2, ext3 or ext4 (EXT4_SUPER_MAGIC). */
 static inline int martlet_keeps_room_for_root(const char *path) {

@@ -1,4 +1,5 @@
 import CLibuv
+import Glibc
 
 /// One libuv loop. Confined to the thread that made it: deliberately not Sendable.
 ///
@@ -16,6 +17,7 @@ import CLibuv
     /// Shared by all sockets: what was read is handed on before the next read.
     let readBuffer: UnsafeMutableRawBufferPointer
     private(set) lazy var resolver = Resolver(loop: handle)
+    private var waker: LoopWaker?
     private var turnHook: TurnHook?
     private var closer: ConnectionCloser?
     private(set) var handshakes: HandshakeQueue?
@@ -27,6 +29,7 @@ import CLibuv
         unsafe raw = .allocate(capacity: 1)
         unsafe readBuffer = .allocate(byteCount: Self.readBufferByteCount, alignment: 64)
         try SystemError.check(unsafe uv_loop_init(raw), "make an event loop")
+        waker = try LoopWaker(loop: self)
         mailbox = try Mailbox(loop: self) { [unowned self] work in
             for piece in work { piece(self) }
         }
@@ -43,6 +46,11 @@ import CLibuv
     package var handle: LoopHandle {
         guard let mailbox else { preconditionFailure("the loop is closed") }
         return LoopHandle(mailbox: mailbox)
+    }
+
+    func makeSignal() throws(SystemError) -> LoopWaker.Signal {
+        guard let waker else { throw SystemError(code: EBADF, operation: "make a mailbox") }
+        return waker.makeSignal()
     }
 
     /// Calls `body` after the events of each turn, before the loop waits for the next ones.
@@ -66,6 +74,7 @@ import CLibuv
     package func close() {
         mailbox?.close()
         mailbox = nil
+        waker = nil
         turnHook = nil
         closer = nil
         handshakes = nil

@@ -1,9 +1,7 @@
-import CLibuv
-
 /// Messages from any thread to one loop, received in the order in which each thread posted them.
 ///
 /// Sendable: `queue` and `isOpen` are only touched under `lock`. `signal` is only used under `signalLock` while
-/// `maySignal`, so never after libuv has closed its handle.
+/// `maySignal`, so never after the loop has closed its eventfd.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     private let lock = Lock()
     private var queue: [Message] = []
@@ -11,13 +9,13 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     /// Not ``lock``: the loop would wake, find that taken, and sleep again.
     private let signalLock = Lock()
     private var maySignal = true
-    private let signal: LoopSignal
+    private let signal: LoopWaker.Signal
     /// The next queue's storage; used on the loop's thread only.
     private var spare: [Message] = []
 
     /// On the loop's thread. `receive` is called there with all messages since the last call.
     package init(loop: Loop, receive: @escaping ([Message]) -> Void) throws(SystemError) {
-        signal = try LoopSignal(loop: loop)
+        signal = try loop.makeSignal()
         // Kept alive by the signal, and so by the loop, until it is closed.
         signal.onSignal = { self.deliver(to: receive) }
         signal.willClose = { [unowned self] in refuse() }
@@ -51,38 +49,6 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         receive(taken)
         taken.removeAll(keepingCapacity: taken.capacity <= 256)
         spare = taken
-    }
-}
-
-/// `uv_async_t`: the one thing in libuv that other threads may use.
-@safe final class LoopSignal: LoopObject {
-    var onSignal: (() -> Void)?
-    /// Called before libuv closes the handle, so that no thread sends after that.
-    var willClose: (() -> Void)?
-
-    init(loop: Loop) throws(SystemError) {
-        super.init(UV_ASYNC)
-        let status = unsafe uv_async_init(loop.raw, memory.assumingMemoryBound(to: uv_async_t.self))
-        {
-            signal in
-            guard let data = unsafe signal?.pointee.data else { return }
-            unsafe Unmanaged<LoopSignal>.fromOpaque(data).takeUnretainedValue().onSignal?()
-        }
-        try SystemError.check(status, "make a mailbox")
-        didOpen()
-    }
-
-    /// From any thread, while it is open.
-    func send() { unsafe uv_async_send(memory.assumingMemoryBound(to: uv_async_t.self)) }
-
-    override func close() {
-        if isOpen { willClose?() }
-        super.close()
-    }
-
-    override func didClose() {
-        onSignal = nil
-        willClose = nil
     }
 }
 
