@@ -5,7 +5,7 @@ import Primitives
 ///
 /// A node that is stopped again and again, or has no processor time, still gossips and wins elections. But each write of
 /// the shards that it leads waits for it. Only a comparison tells such a node from a busy cluster: where all are
-/// slow, none is (docs/decisions/0031).
+/// slow, none is (docs/decisions/0031). A node whose disk alone is slow counts too: its commits need every other voter of three.
 struct SlowNodes: Sendable {
     /// A question to a peer, and how long the last ones took.
     private struct Peer: Sendable {
@@ -140,10 +140,11 @@ struct SlowNodes: Sendable {
         }
         // More than half of those who ask a node must find it slow: the way between two may be.
         let usual = delays.map { node, values in
-            let disk = reports[node]?.delays.first { $0.node == node }?.milliseconds ?? 0
-            return NodeDelay(
-                node: node, milliseconds: values.sorted()[(values.count - 1) / 2] + disk)
+            NodeDelay(
+                node: node,
+                milliseconds: values.sorted()[(values.count - 1) / 2] + diskMilliseconds(of: node))
         }
+        let disks = reports.keys.map { diskMilliseconds(of: $0) }.filter { $0 > 0 }.sorted()
         standings.removeAll { node, _ in delays[node] == nil }
         lapses.removeAll { _, lapse in now.milliseconds(since: lapse.at) > relapseMilliseconds }
         var lines: [(level: LogLevel, text: String)] = []
@@ -152,15 +153,23 @@ struct SlowNodes: Sendable {
         for delay in usual where sorted.count > 1 {
             // The median of the others: where half of them are slow too, nobody stands out.
             let others = sorted[delay.milliseconds > sorted[middle] ? middle : middle + 1]
-            if let line = judge(delay, others: others, now: now, label: label) {
+            let othersDisk = disks.count > 2 ? disks[(disks.count - 1) / 2] : nil
+            if let line = judge(
+                delay, others: others, othersDisk: othersDisk, now: now, label: label)
+            {
                 lines.append(line)
             }
         }
         return lines
     }
 
+    /// 0 if the node has synced too rarely to tell.
+    private func diskMilliseconds(of node: NodeID) -> Int {
+        reports[node]?.delays.first { $0.node == node }?.milliseconds ?? 0
+    }
+
     private mutating func judge(
-        _ delay: NodeDelay, others: Int, now: Instant, label: (NodeID) -> String
+        _ delay: NodeDelay, others: Int, othersDisk: Int?, now: Instant, label: (NodeID) -> String
     ) -> (level: LogLevel, text: String)? {
         var standing = standings[delay.node] ?? Standing(delay: delay)
         defer { standings[delay.node] = standing }
@@ -168,18 +177,25 @@ struct SlowNodes: Sendable {
         standing.delay = delay
         standing.usualMilliseconds = others
         // It must be faster by half to count as fast again.
-        let limit = max(slowMilliseconds, slowFactor * others) / (standing.isSlow ? 2 : 1)
-        guard (delay.milliseconds >= limit) != standing.isSlow else {
+        let divisor = standing.isSlow ? 2 : 1
+        let isLate = delay.milliseconds >= max(slowMilliseconds, slowFactor * others) / divisor
+        // A busy event loop sees its fsyncs complete late, by about as much as it delays its answers.
+        let measured = diskMilliseconds(of: delay.node)
+        let disk = measured - (delay.milliseconds - measured)
+        let hasSlowDisk =
+            othersDisk.map { disk >= max(slowDiskMilliseconds, slowDiskFactor * $0) / divisor }
+            ?? false
+        guard (isLate || hasSlowDisk) != standing.isSlow else {
             standing.contradictedSince = nil
             return nil
         }
         let since = standing.contradictedSince ?? now
         standing.contradictedSince = since
         let recovery = lapses[delay.node]?.recoveryMilliseconds ?? leastRecoveryMilliseconds
-        guard
-            now.milliseconds(since: since)
-                >= (standing.isSlow ? recovery : confirmationMilliseconds)
-        else { return nil }
+        let confirmation = isLate ? confirmationMilliseconds : diskConfirmationMilliseconds
+        guard now.milliseconds(since: since) >= (standing.isSlow ? recovery : confirmation) else {
+            return nil
+        }
         standing.isSlow.toggle()
         standing.contradictedSince = nil
         if standing.isSlow {
@@ -229,6 +245,10 @@ private let staleMilliseconds = 3_500
 /// stands still for 150 of every 170 ms takes about 105 ms.
 private let slowMilliseconds = 80
 private let slowFactor = 8
+/// The same for its disk alone, against the median disk. Followers hide such a disk from clients, so there is time to be sure.
+private let slowDiskMilliseconds = 20
+private let slowDiskFactor = 3
+private let diskConfirmationMilliseconds = 10_000
 /// For how long it must be slow before it counts as such, and fast before it doesn't. The latter doubles each time it
 /// becomes slow again so soon after it was slow.
 private let confirmationMilliseconds = 3_000

@@ -13,6 +13,7 @@ package struct DiskWatch: Sendable {
     /// A stall is recognized later by this multiple of the usual sync duration.
     private static let busyFactor = 16
     private static let sampleCount = 64
+    private static let leastSampleCount = 8
     /// How long until a leadership that no other node has taken is offered again.
     private static let handoverMilliseconds = 500
     /// How long until another snapshot is written or received after one didn't fit.
@@ -48,12 +49,14 @@ package struct DiskWatch: Sendable {
         syncs.append((now, Int(syncNanoseconds / 1_000_000)))
     }
 
-    /// The p75 of recent syncs; 0 if the last ten seconds had too few.
+    /// The p75 of the last ten seconds' syncs, and at least 1; 0 if there were too few.
     func usualMilliseconds(now: Instant) -> Int {
-        guard syncs.count == Self.sampleCount, let first = syncs.first,
-            now.milliseconds(since: first.at) <= 10_000
-        else { return 0 }
-        return syncs.map(\.milliseconds).upperQuartile
+        let recent = syncs.filter { now.milliseconds(since: $0.at) <= 10_000 }.map(\.milliseconds)
+        guard recent.count >= Self.leastSampleCount else { return 0 }
+        let usual = recent.upperQuartile
+        // A slow disk has no time for all the samples.
+        let isKnown = recent.count == Self.sampleCount || recent.count * usual >= 2_500
+        return isKnown ? max(1, usual) : 0
     }
 
     /// Checks the oldest request in flight. It may take an election timeout, plus the time in which a slow disk writes its bytes.
