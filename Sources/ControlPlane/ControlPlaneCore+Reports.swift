@@ -107,10 +107,15 @@ extension ControlPlaneCore {
     mutating func note(_ activity: NodeActivity, of node: NodeID, now: Instant) {
         telemetry.record(activity, of: node, now: now)
         history.add(activity, of: node, now: now)
-        for (number, count) in (activity.roundTrips ?? []).enumerated() {
+        let zone = metadata.nodes[node]?.labels.zone ?? ""
+        note(roundTrips: activity.roundTrips ?? [], from: node, in: zone)
+    }
+
+    /// `roundTrips` are by database number.
+    mutating func note(roundTrips: [Int], from node: NodeID, in zone: String) {
+        for (number, count) in roundTrips.enumerated() {
             guard let shard = DatabaseID.whole(number).slot.flatMap({ metadata.shard(of: $0) })
             else { continue }
-            let zone = metadata.nodes[node]?.labels.zone ?? ""
             growth.affinity.add(roundTripCount: count, from: node, in: zone, to: shard)
         }
     }

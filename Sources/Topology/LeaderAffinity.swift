@@ -19,7 +19,7 @@ package struct LeaderAffinity<Origin: Comparable & Sendable>: Sendable {
     package static var windowMilliseconds: Int { 15_000 }
     /// Round trips per second below which a move gains too little. Health checks and exporters stay under it.
     private static var leastRate: Int { 20 }
-    /// With more requests per round trip, the shard's load comes from proxies, cluster clients or long pipelines.
+    /// With more requests per round trip, the shard's load comes from cluster clients, long pipelines or proxies of unknown location.
     private static var requestsPerRoundTrip: Int { 50 }
     /// A preference outlasts a pause of this many windows.
     private static var quietLimit: Int { 40 }

@@ -35,7 +35,10 @@ package struct ProxyCore: Sendable {
     private var liveness = NodeLiveness()
     /// What the event loop has been told.
     private var failed: (absent: [NodeID], isolated: [NodeID]) = ([], [])
+    private let zone: String
     private var activity = ProxyActivity()
+    /// Until the next regular poll has carried it.
+    private var demand: ProxyDemand?
     /// The last status of each connected member.
     private var statuses = SortedMap<NodeID, ProxyUpdate.Status>()
     /// Kept while a member is down, so that its failure changes no setting.
@@ -53,10 +56,11 @@ package struct ProxyCore: Sendable {
     package private(set) var isServing = false
 
     /// The proxy serves for `timeoutMilliseconds` after a node has last confirmed its metadata.
-    package init(seeds: [Address], timeoutMilliseconds: Int) {
+    package init(seeds: [Address], zone: String, timeoutMilliseconds: Int) {
         self.seeds = seeds.enumerated().map {
             PeerLink(node: NodeID(UInt64($0.offset + 1)), address: $0.element, name: "")
         }
+        self.zone = zone
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
@@ -106,7 +110,8 @@ package struct ProxyCore: Sendable {
         }
         liveness.notePoll()
         reportFailures(into: &effects)
-        for node in liveness.connected { poll(node, now: now, into: &effects) }
+        for node in liveness.connected { poll(node, with: demand, now: now, into: &effects) }
+        demand = nil
         if isServing, now >= freshUntil {
             isServing = false
             effects.append(.log(.warning, "disconnecting all clients: \(obstacle ?? "")"))
@@ -146,7 +151,10 @@ package struct ProxyCore: Sendable {
     package mutating func received(
         _ message: CoreMessage, now: Instant, into effects: inout [Effect]
     ) {
-        if case .activity(let report) = message, let own = report.proxy { activity = own }
+        if case .activity(let report) = message, let own = report.proxy {
+            activity = own
+            demand = ProxyDemand(zone: zone, roundTrips: report.roundTrips)
+        }
         guard case .changeMetadata(let ticket, let change) = message else { return }
         let frame = ProxyRequest.change(ticket: ticket, change).frame
         guard frame.body.count <= changeByteLimit else {
@@ -239,9 +247,11 @@ package struct ProxyCore: Sendable {
     }
 
     /// A seed knows the proxy under another ID, and would count its activity twice.
-    private func poll(_ node: NodeID, now: Instant, into effects: inout [Effect]) {
+    private func poll(
+        _ node: NodeID, with demand: ProxyDemand? = nil, now: Instant, into effects: inout [Effect]
+    ) {
         let isMember = metadata.nodes[node] != nil
-        send(.poll(sentAt: now, isMember ? activity : nil), to: node, into: &effects)
+        send(.poll(sentAt: now, isMember ? activity : nil, demand), to: node, into: &effects)
     }
 
     private func inheritSettings(into effects: inout [Effect]) {

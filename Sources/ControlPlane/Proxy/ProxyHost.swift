@@ -35,7 +35,12 @@ package struct ProxyHost: Sendable {
             return controlPlane.noteUnreadable()
         }
         switch request {
-        case .poll(let sentAt, let activity):
+        case .poll(let sentAt, let activity, let demand):
+            if let demand,
+                let origin = demand.origin(of: proxy, at: host, in: controlPlane.metadata)
+            {
+                controlPlane.note(roundTrips: demand.roundTrips, from: origin.node, in: origin.zone)
+            }
             if let activity {
                 controlPlane.proxyTraffic.record(
                     .init(id: proxy, host: host, activity: activity), now: now)

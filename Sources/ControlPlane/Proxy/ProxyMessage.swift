@@ -8,8 +8,8 @@ import Topology
 /// A proxy's control message to a node: the body of a ``FrameType/controlPlane`` frame on a proxy link.
 enum ProxyRequest: Sendable {
     /// Asks for a ``ProxyUpdate/status(_:)``. The first one on a link also subscribes to changes.
-    /// Releases before 0.4.0 neither send nor read the activity.
-    case poll(sentAt: Instant, ProxyActivity?)
+    /// Releases before 0.4.0 neither send nor read the activity, and those below feature version 16 ignore the demand.
+    case poll(sentAt: Instant, ProxyActivity?, ProxyDemand?)
     case fetchMetadata
     /// `CONFIG SET` or an ACL change, which the node proposes as its own.
     case change(ticket: UInt64, MetadataRequest)
@@ -34,8 +34,10 @@ enum ProxyRequest: Sendable {
 
     private var fields: (Kind, UInt64, [[UInt8]]) {
         switch self {
-        case .poll(let sentAt, let activity):
-            return (.poll, sentAt.nanoseconds, activity.map { [$0.encoded] } ?? [])
+        case .poll(let sentAt, let activity, let demand):
+            guard let activity else { return (.poll, sentAt.nanoseconds, []) }
+            let words = [activity.encoded] + (demand.map { [$0.encoded] } ?? [])
+            return (.poll, sentAt.nanoseconds, words)
         case .fetchMetadata: return (.fetchMetadata, 0, [])
         case .change(let ticket, .parameters(let values)):
             let texts: [String] = values.flatMap { [$0.name, $0.value] }
@@ -60,7 +62,8 @@ enum ProxyRequest: Sendable {
         switch kind {
         case .poll:
             let activity = words.isEmpty ? nil : try ProxyActivity(decoding: words[0])
-            self = .poll(sentAt: Instant.zero.advanced(nanoseconds: number), activity)
+            let demand = words.count < 2 ? nil : try ProxyDemand(decoding: words[1])
+            self = .poll(sentAt: Instant.zero.advanced(nanoseconds: number), activity, demand)
         case .fetchMetadata: self = .fetchMetadata
         case .setParameters where words.count % 2 == 0:
             let texts = words.map { String(decoding: $0, as: UTF8.self) }

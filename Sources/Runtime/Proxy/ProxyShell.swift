@@ -31,7 +31,7 @@ final class ProxyShell {
         self.shell = shell
         let configuration = shell.context.configuration
         core = ProxyCore(
-            seeds: configuration.settings.cluster.seeds,
+            seeds: configuration.settings.cluster.seeds, zone: configuration.settings.labels.zone,
             timeoutMilliseconds: configuration.settings.proxyTimeoutMilliseconds)
     }
 
