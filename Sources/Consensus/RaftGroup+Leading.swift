@@ -120,7 +120,12 @@ extension RaftGroup {
 
     /// Commits what enough voters have, if it is of this term (Raft paper §5.4.2).
     mutating func advanceCommit(now: Moment, into effects: inout [RaftEffect]) {
-        let own = settings.fault == .acknowledgeBeforeSync ? log.lastIndex : durability.durableIndex
+        var own = durability.durableIndex
+        if let fault = settings.fault,
+            fault == .acknowledgeBeforeSync || fault == .leaderCountsUnsyncedLog
+        {
+            own = log.lastIndex
+        }
         let reached = quorum.highestReached(from: LogIndex.zero) { voter in
             if voter == replica { return own }
             return followerPosition(voter).map { followers[$0].match } ?? .zero
@@ -137,6 +142,12 @@ extension RaftGroup {
         effects.append(.committed(through: reached))
         if hasCommittedOwnTerm { endAmnesia(into: &effects) }
         continueConfigurationChange(now: now, into: &effects)
+    }
+
+    /// Whether this leader's log is committed, and its followers are enough to commit the next entry without its disk. Mutating so
+    /// that the group isn't copied.
+    package mutating func hasIdleFollowerQuorum() -> Bool {
+        role == .leader && commitIndex == log.lastIndex && configurations.latest.voters.count > 2
     }
 
     func followerPosition(_ replica: ReplicaID) -> Int? {

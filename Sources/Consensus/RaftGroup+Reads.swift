@@ -33,11 +33,12 @@ extension RaftGroup {
         return reads.confirmedSent?.advanced(milliseconds: leaseMilliseconds) ?? .zero
     }
 
-    /// The last committed entry, and the time on the shard's clock until which no later one was committed.
+    /// The last entry that is committed and durable here, and the time on the shard's clock until which no later one was committed.
     package func commitPoint(now: Moment) -> (index: LogIndex, term: Term, time: Int64)? {
-        guard commitIndex > .zero, let entryTerm = log.term(at: commitIndex),
-            var time = log.stamp(at: commitIndex)
+        let index = min(commitIndex, durableIndex)
+        guard index > .zero, let entryTerm = log.term(at: index), var time = log.stamp(at: index)
         else { return nil }
+        guard index == commitIndex else { return (index, entryTerm, max(0, time - 1)) }
         if hasCommittedOwnTerm, let confirmed = isSoleVoter ? now.boot : reads.confirmedSent {
             time = max(time, stamp(now: now) - Int64(now.boot.milliseconds(since: confirmed)))
         } else if lastHeartbeat.term == entryTerm, lastHeartbeat.commitIndex <= commitIndex {

@@ -61,4 +61,6 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
     case promiseWaived = 9
     /// A leader that wakes takes its lease for renewed.
     case wakingRenewsLease = 10
+    /// A leader counts its own entries toward a majority before they are durable.
+    case leaderCountsUnsyncedLog = 11
 }

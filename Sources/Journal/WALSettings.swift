@@ -46,6 +46,8 @@ extension WALSettings {
 
 /// The numbers that bound what a WAL does.
 enum WALLimits {
+    /// See ``WriteAheadLog/mayQueueEntries``.
+    static let queuedByteCount = 8 << 20
     /// Segments that may exist on top of what live entries need before old ones are cleared.
     static let slackSegmentCount = 4
     /// A segment that gets free is kept for later when there are fewer files than this: to make one anew is to write it twice.

@@ -148,6 +148,13 @@ package struct WriteAheadLog: Sendable {
     /// Whether no batch is being written, and the open one doesn't wait for a file to go into.
     package var canFlush: Bool { !isWriting && !awaitsFile }
 
+    /// Whether the open batch may take entries that could wait for ``canFlush`` instead. The limit bounds their memory, and keeps
+    /// the batch within a segment's reserve.
+    package var mayQueueEntries: Bool {
+        !isFull
+            && openRecordByteCount < min(WALLimits.queuedByteCount, settings.reserveByteCount / 2)
+    }
+
     /// Whether what recovery found is durable. Until then no promise may rest on it: a process that was
     /// killed may have left it in the page cache only.
     package var isOpen: Bool { durableBatch >= 1 }
@@ -177,6 +184,9 @@ package struct WriteAheadLog: Sendable {
         guard let live = groups[group], live.state.quarantine == nil else { return true }
         return live.state.lastIndex == live.log.runs.last?.last ?? live.state.baseIndex
     }
+
+    /// The end of the group's log without the open batch; `nil` if the group isn't here.
+    package func lastFlushedIndex(of group: GroupID) -> LogIndex? { groups[group]?.state.lastIndex }
 
     /// Why the replica of `group` can't be trusted, if it is here and can't.
     package func quarantine(of group: GroupID) -> Quarantine? { groups[group]?.state.quarantine }

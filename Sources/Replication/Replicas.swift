@@ -207,13 +207,59 @@ package struct Replicas: ~Copyable {
 
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {
-        for index in shards.indices where !roster.isAllDormant && shards[index].hasToPropose {
-            if shards[index].expiryPacer.hasBacklog {
-                paceExpiry(of: index, now: now, using: &services)
+        if !roster.isAllDormant {
+            for index in shards.indices where shards[index].hasToPropose {
+                closePacedBatch(of: index, now: now, using: &services)
             }
-            closeBatch(of: index, now: now, using: &services)
         }
         flushWAL(now: now, using: &services)
+    }
+
+    /// While the disk is busy, makes entries for the shards whose followers have nothing to do. They join the WAL's next batch.
+    ///
+    /// - Returns: Whether there was such a shard.
+    package mutating func closeBatchesAheadOfDisk(now: Moment, using services: inout LoopServices)
+        -> Bool
+    {
+        guard services.cluster.metadata.nodes.count > 2, !runState.isWALEnded else { return false }
+        var hasClosed = false
+        for index in shards.indices
+        where shards[index].hasToPropose && shards[index].raft.hasIdleFollowerQuorum() {
+            guard wal.mayQueueEntries else { break }
+            closePacedBatch(of: index, now: now, using: &services)
+            hasClosed = true
+        }
+        return hasClosed
+    }
+
+    @inline(__always)
+    private mutating func closePacedBatch(
+        of index: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        if shards[index].expiryPacer.hasBacklog {
+            paceExpiry(of: index, now: now, using: &services)
+        }
+        closeBatch(of: index, now: now, using: &services)
+    }
+
+    /// Writes the WAL's open batch ahead of the end of the turn, if there are entries to apply first. Not if a shard has
+    /// something to propose, which would then miss this fsync.
+    ///
+    /// - Returns: Whether it has asked the disk for something.
+    package mutating func flushBeforeApplying(now: Moment, using services: inout LoopServices)
+        -> Bool
+    {
+        guard wal.hasOpenRecords, canFlush, !runState.hasFailed else { return false }
+        var isBehind = false
+        for index in shards.indices {
+            if shards[index].hasToPropose { return false }
+            if shards[index].appliedIndex < shards[index].raft.commitIndex { isBehind = true }
+        }
+        guard isBehind else { return false }
+        services.executor.present = now
+        flushWAL(now: now, using: &services)
+        diskQueue.submit(using: &services)
+        return true
     }
 
     /// Ends the WAL of a loop that is to stop once nothing waits to be written to it; nothing is taken in from

@@ -42,8 +42,12 @@ final class LoopShell {
         didSet {
             linksByNode = SortedMap()
             for link in links { linksByNode[link.peer.node, default: []].append(link) }
+            mayFollowWithFsync =
+                wal != nil && !links.isEmpty && context.configuration.settings.durability == .sync
         }
     }
+    /// Whether ``LoopCore/startFsync(now:into:)`` can gain anything.
+    private var mayFollowWithFsync = false
     private(set) var linksByNode = SortedMap<NodeID, [OutgoingLink]>()
     /// The links that may have something to send, so that a turn's cost doesn't grow with the cluster.
     var unflushedLinks: [OutgoingLink] = []
@@ -384,6 +388,7 @@ final class LoopShell {
             round += 1
             if needsEndOfTurn {
                 needsEndOfTurn = false
+                if mayFollowWithFsync { startFsync(now: now) }
                 core.endTurn(now: now)
             }
             var effects: [LoopEffect] = []
@@ -406,6 +411,15 @@ final class LoopShell {
             core.noteTurn(nanoseconds: took.time, processorNanoseconds: took.processor)
         }
         if isStopping, core.hasStopped, disk?.outstandingCount ?? 0 == 0 { loop.stop() }
+    }
+
+    @inline(never)
+    private func startFsync(now: Moment) {
+        var effects = exchange(&spareEffects, with: [])
+        core.startFsync(now: now, into: &effects)
+        effects.reverse()
+        while let effect = effects.popLast() { carryOut(effect, now: now) }
+        spareEffects = effects
     }
 
     private func flushLinks() {

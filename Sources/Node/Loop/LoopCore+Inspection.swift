@@ -35,6 +35,8 @@ package struct GroupInspection: Equatable, Sendable {
     package var configurationIndex: LogIndex
     /// The log is on disk up to here.
     package var durableIndex: LogIndex
+    /// The disk has been asked to write the log up to here.
+    package var flushedIndex: LogIndex
     /// See ``WriteAheadLog/knowsEndOfLog(of:)``.
     package var isEndOfLogKnown: Bool
 }
@@ -96,6 +98,7 @@ extension LoopCore {
             configuration: replicas.shards[shard].raft.configuration,
             configurationIndex: replicas.shards[shard].raft.configurationIndex,
             durableIndex: replicas.shards[shard].raft.durableIndex,
+            flushedIndex: replicas.wal.lastFlushedIndex(of: replicas.shards[shard].group) ?? .zero,
             isEndOfLogKnown: replicas.wal.knowsEndOfLog(of: replicas.shards[shard].group))
     }
 

@@ -171,6 +171,14 @@ package struct LoopCore: ~Copyable {
         replicas.reportStatus(now: now, using: &services)
     }
 
+    /// Lets a follower's fsync run while it applies earlier entries. A shell with `sync` durability calls this before
+    /// ``endTurn(now:)``, and carries out the disk requests that it appends to `effects` in between.
+    package mutating func startFsync(now: Moment, into effects: inout [LoopEffect]) {
+        if replicas.flushBeforeApplying(now: now, using: &services) {
+            services.outbox.takeDiskRequests(into: &effects)
+        }
+    }
+
     /// Ends a turn: the writes that reached the shards since the last one become entries, and everything that
     /// was collected for clients, nodes and the disk is sent.
     package mutating func endTurn(now: Moment) {
@@ -220,6 +228,9 @@ package struct LoopCore: ~Copyable {
             // Requests that need an entry of their own come before those that fill the next one.
             resumeSuspended(now: now)
             replicas.endWAL(now: now, using: &services)
+        } else if replicas.closeBatchesAheadOfDisk(now: now, using: &services) {
+            takeReplicaEvents(now: now)
+            resumeSuspended(now: now)
         }
         let hasExchanged = exchangeMessages(now: now)
         while let index = services.connections.takeDoomed() { drop(index, now: now) }

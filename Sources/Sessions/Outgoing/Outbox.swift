@@ -64,6 +64,15 @@ package struct Outbox: Sendable {
     /// Hands out the effects into `taken`, which is empty and whose memory is used again.
     package mutating func take(into taken: inout [LoopEffect]) { swap(&taken, &effects) }
 
+    /// Hands out only the WAL's requests, in their order.
+    package mutating func takeDiskRequests(into taken: inout [LoopEffect]) {
+        effects.removeAll { effect in
+            guard case .disk = effect else { return false }
+            taken.append(effect)
+            return true
+        }
+    }
+
     // MARK: Collected frames
 
     /// Sends what has been collected. Replies to a node without a link wait for one.

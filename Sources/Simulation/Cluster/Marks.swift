@@ -6,6 +6,9 @@ package enum ClusterPath: String, CaseIterable, Sendable {
     case elections
     case crashes
     case powerCuts = "power cuts"
+    /// A leader has committed entries that it has not even begun to write, and loses its power at such a moment.
+    case commitsAheadOfLog = "commits ahead of the leader's log"
+    case powerCutsAheadOfLog = "power cuts ahead of the leader's log"
     case snapshotsTaken = "snapshots taken"
     case snapshotsInstalled = "snapshots installed"
     case truncations

@@ -5,6 +5,7 @@ package import NodeProtocol
 /// A bug that a run plants in every node, to show that the same faults and workloads find it.
 package enum PlantedBug: String, CaseIterable, Sendable {
     case acknowledgeBeforeSync = "acknowledge-before-sync"
+    case leaderCountsUnsyncedLog = "leader-counts-unsynced-log"
     case voteNotPersisted = "vote-not-persisted"
     case voteLostOnRecycle = "vote-lost-on-recycle"
     case leaseKeptAfterTransfer = "lease-kept-after-transfer"
@@ -194,6 +195,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     package var summary: String {
         switch self {
         case .acknowledgeBeforeSync: "entries are acknowledged before they are on disk"
+        case .leaderCountsUnsyncedLog: "a leader counts its own entries before they are on disk"
         case .voteNotPersisted: "a vote is sent that is never written"
         case .voteLostOnRecycle: "a vote is lost when its segment of the journal is recycled"
         case .leaseKeptAfterTransfer: "lease reads go on after a transfer of leadership began"
@@ -352,6 +354,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     private var place: Place {
         switch self {
         case .acknowledgeBeforeSync: .raft(.acknowledgeBeforeSync)
+        case .leaderCountsUnsyncedLog: .raft(.leaderCountsUnsyncedLog)
         case .voteNotPersisted: .raft(.voteNotPersisted)
         case .leaseKeptAfterTransfer: .raft(.leaseKeptAfterTransfer)
         case .commitOlderTermByCounting: .raft(.commitOlderTermByCounting)

@@ -32,6 +32,8 @@ struct SimulatedNode {
     var refusedUntil = SortedMap<Int, UInt64>()
     /// What came while the process was paused, oldest first.
     var deferred: [WorldEvent] = []
+    /// Until then, it loses its power as soon as it commits an entry that it has not begun to write.
+    var losesPowerAheadOfLogUntil: UInt64 = 0
     /// Whether a start is scheduled.
     var isStarting = false
     /// Whether nothing starts it any more, or not yet.

@@ -82,6 +82,7 @@ extension World {
             violate(fault)
         }
         guard shown.role == .leader else { return }
+        if shown.commitIndex > shown.flushedIndex { noteCommitAheadOfLog(on: node) }
         // The only voter has sent its first entries to nobody, and needs no other to commit any.
         if shown.configuration.hasOneMember {
             promises.appends(shown.group, member, ownIndex: LogIndex(1), term: shown.term)

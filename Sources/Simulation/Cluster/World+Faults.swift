@@ -337,7 +337,18 @@ extension World {
         let slow = DiskSpeed(
             syncMean: .milliseconds(random.number(in: 20...300)), stallPercent: 0)
         setSpeed(slow, of: node)
-        schedule(.step(.speed(node: node, plan.diskSpeed)), after: outage())
+        let time = outage()
+        schedule(.step(.speed(node: node, plan.diskSpeed)), after: time)
+        if random.chance(percent: 50) { nodes[node].losesPowerAheadOfLogUntil = now + time }
+    }
+
+    /// A leader on the node has committed entries that are still in its WAL's open batch.
+    func noteCommitAheadOfLog(on node: Int) {
+        marks[.commitsAheadOfLog] += 1
+        guard now < nodes[node].losesPowerAheadOfLogUntil, !isHealed else { return }
+        nodes[node].losesPowerAheadOfLogUntil = 0
+        marks[.powerCutsAheadOfLog] += 1
+        schedule(.step(.powerCut(node: node)), after: 0)
     }
 
     /// Takes the room from the disks of one node, of some, or of all.

@@ -338,6 +338,11 @@ final class World {
     private func endTurn(_ life: NodeLife, _ loop: Int) {
         guard let host = process(life)?.loops[loop] else { return }
         trace.record(.turn, at: now, host: life.node, UInt64(loop))
+        if plan.durability == .sync {
+            var requests: [LoopEffect] = []
+            host.core.startFsync(now: moment(life.node), into: &requests)
+            for request in requests { perform(request, life, loop) }
+        }
         host.core.endTurn(now: moment(life.node))
         host.isTurnOpen = false
         var time = UInt64(host.core.workOfLastTurn) * plan.nanosecondsOfWork
