@@ -238,6 +238,7 @@ let package = Package(
             name: "Admin",
             dependencies: [
                 "Primitives", "HTTP", "Settings", "EventLoop", "ControlPlane", "Telemetry",
+                "Topology",
             ], swiftSettings: cold),
         .target(
             name: "CommandLineSupport",

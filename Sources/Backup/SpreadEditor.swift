@@ -38,7 +38,8 @@ package struct SpreadEditor {
     ///
     /// - Returns: `nil` if the whole database is sharded.
     package static func run(
-        _ access: ClusterAccess, _ action: Action, warn: (String) -> Void,
+        _ access: ClusterAccess, _ action: Action, isOfJobLibrary: (String) -> Bool,
+        warn: (String) -> Void,
         report: ((Status) -> Void)?
     )
         throws(BackupFailure) -> Status?
@@ -51,7 +52,16 @@ package struct SpreadEditor {
         let editor = SpreadEditor(caller)
         if case .list = action { return try editor.status() }
         try editor.catchUp()
-        if try editor.mayExceedQuota(with: try editor.goal(of: action)) {
+        let goal = try editor.goal(of: action)
+        let added = goal.filter { !editor.rules.goal.contains($0) }
+        if case .change = action, !added.isEmpty {
+            for text in try RuleWarnings(for: added, caller)?.texts(isOfJobLibrary: isOfJobLibrary)
+                ?? []
+            {
+                warn(text)
+            }
+        }
+        if try editor.mayExceedQuota(with: goal) {
             warn(
                 "database 0 has an evicting quota in maxmemory-databases, so keys that exceed their new shard's part of it "
                     + "will be evicted. To keep them all, raise or remove the quota")

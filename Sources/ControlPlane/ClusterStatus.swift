@@ -36,6 +36,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var spreadPrefixes: [String] = []
     /// The share of the hash slots that follow those rules; `nil` unless keys are moving.
     package var spreadPercent: Int?
+    /// Whether the keys are moving back after `martlet spread --cancel`.
+    package var isSpreadCancelled = false
     package var warnings: [ClusterWarning]
     /// Registered nodes, and others that gossip knows; sorted by id.
     package var nodes: [NodeStatus]

@@ -37,6 +37,7 @@ extension ControlPlaneCore {
             spreadPrefixes: metadata.spreadRules.goal,
             spreadPercent: metadata.spreadRules.isChanging
                 ? metadata.spreadRules.percentDone : nil,
+            isSpreadCancelled: metadata.spreadRules.isCancelled,
             warnings: warnings(now: now),
             nodes: nodeStatuses(metadata: group.replicas, plan, now: now.boot),
             metadata: groups.own[.metadata] == nil && !metadata.isCreated ? nil : group,

@@ -42,6 +42,10 @@ package enum ProblemCode: String, Sendable {
     case rebalanceBlocked = "rebalance-blocked"
     case splitStalled = "split-stalled"
 
+    // Spread keys
+    case spreadRefusals = "spread-refusals"
+    case spreadStalled = "spread-stalled"
+
     // Resources
     case diskLow = "disk-low"
     case diskFull = "disk-full"

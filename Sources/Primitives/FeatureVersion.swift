@@ -145,6 +145,8 @@ package enum FeatureVersion {
     package static let heldReplies: UInt16 = 16
     /// Nodes report their top users, client addresses and keys.
     package static let loadSources: UInt16 = 16
+    /// Nodes report what spread rules cost, and their key samples have cached scripts and the width of requests.
+    package static let spreadCosts: UInt16 = 16
     /// A fair queue's due retries wait for their lane's turn, and keep that lane in snapshots.
     package static let fairRetries: UInt16 = 16
     /// A node closes a client's channel with requests pending only if those need not run.

@@ -132,6 +132,13 @@ package struct SpreadRules: Equatable, Sendable {
 
     // MARK: Changes
 
+    /// The shell command that removes a rule.
+    package static func command(removing prefix: String) -> String {
+        let quoted = prefix.split(separator: "'", omittingEmptySubsequences: false)
+            .joined(separator: #"'\''"#)
+        return "martlet spread --remove\(prefix.hasPrefix("-") ? "=" : " ")'\(quoted)'"
+    }
+
     /// The first version of a change. Its window is empty.
     package func changing(to prefixes: [String]) throws(Failure) -> Self {
         precondition(!isChanging, "version \(version) of the spread rules is not finished")

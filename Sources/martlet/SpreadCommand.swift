@@ -57,7 +57,8 @@ struct SpreadCommand: ParsableCommand {
         }
         guard
             let status = try SpreadEditor.run(
-                options.access(), action, warn: { Console.error("martlet: warning: \($0)") },
+                options.access(), action, isOfJobLibrary: isJobLibraryRule,
+                warn: { Console.error("martlet: warning: \($0)") },
                 report: detach ? nil : report)
         else {
             let text = "every key of database 0 is spread, because plain.database0 is \"sharded\""

@@ -225,7 +225,7 @@ function address(text) {
 
 // Commands stand at the end of an advice, behind a colon.
 function advice(text) {
-  const [, before, command] = text.match(/^(.*?)(martlet cluster .*)?$/s);
+  const [, before, command] = text.match(/^(.*?)(martlet (?:cluster |spread --).*)?$/s);
   return make("p", "", before, command ? make("code", "", command) : null);
 }
 

@@ -31,11 +31,11 @@ struct KeyPrefix: Hashable, Sendable {
     /// Identifiers follow these, with or without a separator.
     private static let libraryNames = IdentifierPrefixes.all
     /// The default keys and prefixes of Celery, Sidekiq, RQ, Resque, BullMQ, Dramatiq and Asynq.
-    private static let queueKeys = [
+    fileprivate static let queueKeys = [
         "celery", "unacked", "unacked_index", "unacked_mutex", "queues", "schedule", "retry",
         "dead", "processes",
     ]
-    private static let queuePrefixes = [
+    fileprivate static let queuePrefixes = [
         "_kombu.binding.", "queue:", "rq:", "resque:", "bull:", "dramatiq:", "asynq:",
     ]
 
@@ -147,4 +147,10 @@ struct KeyPrefix: Hashable, Sendable {
     private static func isLowercase(_ byte: UInt8) -> Bool { (0x61...0x7A).contains(byte) }
     private static func isUppercase(_ byte: UInt8) -> Bool { (0x41...0x5A).contains(byte) }
     private static func isLetter(_ byte: UInt8) -> Bool { isLowercase(byte) || isUppercase(byte) }
+}
+
+/// Whether a spread rule is, or lies within, a job library's default name.
+package func isJobLibraryRule(_ rule: String) -> Bool {
+    KeyPrefix.queueKeys.contains(rule)
+        || KeyPrefix.queuePrefixes.contains { "\(rule):".hasPrefix($0) }
 }

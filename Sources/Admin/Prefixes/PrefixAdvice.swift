@@ -12,19 +12,28 @@ struct PrefixAdvice {
     }
 
     private static let worthwhileShare = 0.05
+    /// A rule may multiply the work of a prefix's requests by this much.
+    private static let tolerableFactor = 2.0
+    /// Atomic requests that cost less than so many plain commands per second decide nothing.
+    private static let negligibleCost = 100.0
 
     let verdict: Verdict
     let reason: String
 
     /// `refused` are the requests that its rule would make impossible, and `queue` is a job queue's prefix that the rule would match.
+    /// `unpredictable` are the calls of cached scripts that any rule may refuse.
     init(
         _ prefix: KeyPrefix?, _ tally: PrefixTally, refused: [String], queue: String?,
-        memoryShare: Double,
+        unpredictable: [String], seconds: Double, memoryShare: Double,
         requestShare: Double
     ) {
         // Atomic requests still run on the home shard, and their loans add to its load.
         let isMostlyAtomic = tally.atomicRequestCount * 2 > tally.requestCount
-        let uses = tally.atomicUses.sorted().joined(separator: ", ")
+        let uses = tally.atomicUses.sorted().joined(separator: ", ") + tally.atomicCost.details
+        let cost = tally.atomicCost.total
+        let factor =
+            (max(0, tally.requestCount - tally.atomicRequestCount) + cost)
+            / max(1, tally.requestCount)
         var gains: [String] = []
         if memoryShare >= Self.worthwhileShare,
             tally.keyCount + tally.outlierCount >= Double(PrefixTally.manyKeys)
@@ -58,12 +67,22 @@ struct PrefixAdvice {
             )
         } else if gains.isEmpty {
             (verdict, reason) = (.leave, "its load is on too few keys")
+        } else if tally.slots.count == 1 {
+            (verdict, reason) = (.leave, "\(gain), but one hash tag keeps its keys on one shard")
+        } else if factor > Self.tolerableFactor, cost > Self.negligibleCost * max(1, seconds) {
+            (verdict, reason) = (
+                .leave,
+                "\(gain), but its requests would cost about \(Int(min(factor, 1e9).rounded())) times as much: \(uses)"
+            )
         } else if prefix?.rule == nil {
             (verdict, reason) = (.unknown, "\(gain), but no common prefix")
         } else if tally.requestCount == 0 {
             (verdict, reason) = (.unknown, "\(gain), but no request was sampled")
+        } else if !unpredictable.isEmpty {
+            let calls = unpredictable.joined(separator: ", ")
+            (verdict, reason) = (.unknown, "\(gain), but a rule may refuse \(calls)")
         } else if !uses.isEmpty {
-            (verdict, reason) = (.spread, "\(gain); three commits for \(uses)")
+            (verdict, reason) = (.spread, "\(gain); several commits for \(uses)")
         } else {
             (verdict, reason) = (.spread, "\(gain); keys are used independently")
         }

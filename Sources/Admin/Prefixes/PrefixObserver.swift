@@ -5,7 +5,7 @@ import Telemetry
 
 /// Runs a node's one observation of key prefixes on a thread of its own, and keeps the last report.
 ///
-/// Sendable: `current`, `end` and `spread` are only accessed under the lock.
+/// Sendable: `current`, `end` and `cluster` are only accessed under the lock.
 package final class PrefixObserver: @unchecked Sendable {
     private struct NoAnswer: Error {}
 
@@ -16,7 +16,7 @@ package final class PrefixObserver: @unchecked Sendable {
     private var current = PrefixProgress()
     /// `nil` while no thread runs.
     private var end: Instant?
-    private var spread: SpreadStatus?
+    private var cluster = SurveyedCluster()
 
     package init() {}
 
@@ -29,11 +29,11 @@ package final class PrefixObserver: @unchecked Sendable {
     }
 
     /// Starts an observation, or sets the remaining time of the one that is running.
-    package func observe(_ surveyor: any ClusterSurveyor, seconds: Int, spread: SpreadStatus?)
+    package func observe(_ surveyor: any ClusterSurveyor, seconds: Int, in cluster: SurveyedCluster)
         throws
     {
         try lock.withLock {
-            self.spread = spread
+            self.cluster = cluster
             if end == nil {
                 try WorkerThread(name: "prefixes") { [self] in run(surveyor) }.detach()
                 current.state = "starting"
@@ -67,7 +67,7 @@ package final class PrefixObserver: @unchecked Sendable {
 
     private func survey(_ surveyor: any ClusterSurveyor) throws -> PrefixReport {
         let observer = UInt64.random(in: 1...UInt64.max)
-        var survey = PrefixSurvey(spread: lock.withLock { spread })
+        var survey = PrefixSurvey(of: lock.withLock { cluster })
         /// Returns whether all polls have been answered or have timed out.
         @discardableResult
         func collect(_ poll: KeySampleAnswers.Poll) throws -> Bool {

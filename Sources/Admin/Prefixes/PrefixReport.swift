@@ -12,9 +12,20 @@ package struct PrefixReport: Codable, Equatable, Sendable {
         var blocking: [String]
         /// The sampled requests that would be refused with a rule for it.
         var refused: [String]
+        /// Absent without atomic requests across hash slots, and from earlier releases.
+        var atomic: Atomic?
         /// A ``PrefixAdvice/Verdict``.
         var advice: String
         var reason: String
+    }
+
+    /// The requests of a prefix that would span shards, during the observation.
+    struct Atomic: Codable, Equatable, Sendable {
+        var requests: Int
+        /// The most keys in one.
+        var width: Int
+        /// The size of all values that they would borrow.
+        var bytes: Int
     }
 
     /// Prefixes whose keys occur in one command, transaction or script.

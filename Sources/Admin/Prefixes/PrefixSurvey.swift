@@ -12,9 +12,11 @@ struct PrefixSurvey {
     private static let groupLimit = 2048
     private static let shownGroupLimit = 50
 
-    private let spread: SpreadStatus?
+    private let cluster: SurveyedCluster
     private var requested = PrefixTree()
     private var refusals = PrefixRefusals()
+    private var idleScripts = IdleScripts()
+    private var borrowedValues = BorrowedValues()
     private var groups: [Group: Double] = [:]
     private var hasDroppedGroups = false
     private var (requestCount, sampledCount) = (0.0, 0)
@@ -23,8 +25,9 @@ struct PrefixSurvey {
     private var answeredPeers: Set<NodeID> = []
     private var incompletePeers: Set<NodeID> = []
 
-    init(spread: SpreadStatus? = nil) { self.spread = spread }
+    init(of cluster: SurveyedCluster = SurveyedCluster()) { self.cluster = cluster }
 
+    private var spread: SpreadStatus? { cluster.spread }
     private var rules: [String] { spread?.prefixes ?? [] }
 
     private var rows: [PrefixTree.Path: PrefixTally] {
@@ -44,6 +47,7 @@ struct PrefixSurvey {
                 break
             }
             if samples.hasGaps || samples.isFirst && isKnown { isComplete = false }
+            idleScripts.add(samples)
             for stratum in samples.strata { add(stratum) }
             for part in samples.scans { add(part, from: peer) }
         }
@@ -51,7 +55,8 @@ struct PrefixSurvey {
     }
 
     func report(seconds: Double) -> PrefixReport {
-        let rows = rows
+        var rows = rows
+        borrowedValues.weigh(&rows)
         let groups = shownGroups(among: Set(rows.keys))
         var report = PrefixReport(
             seconds: (seconds * 10).rounded() / 10, keys: home.keyCount + others.keyCount,
@@ -61,17 +66,19 @@ struct PrefixSurvey {
             groups: Array(groups.prefix(Self.shownGroupLimit)),
             incomplete: incompletePeers.sorted().map(\.description))
         let queues = rows.filter { PrefixAdvice.isQueue($0.key.last, $0.value) }.keys
+        let unpredictable = idleScripts.unpredictable
         var (prefixes, advised): ([PrefixReport.Prefix], [String]) = ([], [])
         for (path, tally) in rows {
             let (rule, bytes) = (
                 path.last?.rule, Self.whole(tally.byteCount + tally.outlierByteCount)
             )
-            let refused = refusals.requests(refusedBy: rule)
+            let refused = requests(refusedBy: rule)
             let queue = rule.flatMap { rule in
                 queues.filter { $0.last?.rule?.hasPrefix(rule) == true }.map(\.label).min()
             }
             let advice = PrefixAdvice(
                 path.last, tally, refused: refused, queue: queue,
+                unpredictable: unpredictable, seconds: seconds,
                 memoryShare: Double(bytes) / Double(max(1, report.bytes)),
                 requestShare: tally.requestCount / max(1, requestCount))
             if advice.verdict == .spread, let rule { advised.append(rule) }
@@ -80,7 +87,7 @@ struct PrefixSurvey {
                     prefix: path.label, keys: Self.whole(tally.keyCount + tally.outlierCount),
                     bytes: bytes, requests: Self.whole(tally.requestCount),
                     blocking: tally.blockingCommands.sorted(), refused: refused,
-                    advice: advice.verdict.rawValue,
+                    atomic: Self.atomic(tally.atomicCost), advice: advice.verdict.rawValue,
                     reason: advice.reason))
         }
         report.advise(advised)
@@ -92,12 +99,23 @@ struct PrefixSurvey {
         return report
     }
 
+    private func requests(refusedBy rule: String?) -> [String] {
+        refusals.requests(refusedBy: rule) + idleScripts.requests(refusedBy: rule)
+    }
+
+    private static func atomic(_ cost: AtomicCost) -> PrefixReport.Atomic? {
+        guard cost.width > 0 else { return nil }
+        return PrefixReport.Atomic(
+            requests: whole(cost.requestCount), width: cost.width,
+            bytes: whole(cost.borrowedByteCount))
+    }
+
     private mutating func add(_ stratum: KeySamples.Stratum) {
         let usage = stratum.usage
         let via =
             switch usage {
             case .command, .splittable, .blocking, .blocked: stratum.command.uppercased()
-            case .transaction: "transactions"
+            case .transaction, .borrowingTransaction: "transactions"
             case .script: "scripts"
             case .undeclared: "scripts (undeclared keys)"
             case .pattern where stratum.command == "ft.search":
@@ -116,43 +134,67 @@ struct PrefixSurvey {
             return
         }
         let weight = Double(stratum.count) / Double(max(1, stratum.requests.count))
-        let isRequest = usage != .transaction && usage != .blocked
-        for names in stratum.requests where !names.isEmpty {
-            let paths = names.map(KeyPrefix.path)
-            let isGroup = names.count > 1 || usage == .undeclared
-            var tally = PrefixTally()
-            if isRequest {
-                tally.requestCount = weight / Double(names.count)
-                requestCount += weight
-                sampledCount += 1
-            }
-            let isScattered =
-                Set(paths).count > 1 || Set(names.map { SlotID(key: $0.span) }).count > 1
-            if usage == .blocking || usage == .blocked {
-                tally.blockingCommands = [via]
-                for name in names where isScattered {
-                    refusals.add(
-                        "\(via) on several slots", reaching: PrefixCover.prefix(ofOnly: name))
-                }
-            } else if usage == .undeclared || isScattered && usage != .splittable {
-                tally.atomicUses = [via]
-                tally.atomicRequestCount = isRequest ? tally.requestCount : weight
-            }
-            for (name, path) in zip(names, paths) {
-                tally.hasHomeKeys = !KeyPrefix.isSpread(name, by: rules)
-                tally.names = [name.hashValue]
-                tally.requestedNames = tally.names
-                requested.add(tally, at: path)
-            }
-            guard isGroup else { continue }
-            groups[
-                Group(paths: Set(paths), via: via, isAtomic: usage != .splittable), default: 0] +=
-                weight
-            if groups.count > Self.groupLimit { pruneGroups() }
+        for (index, names) in stratum.requests.enumerated() where !names.isEmpty {
+            let width = index < stratum.widths.count ? stratum.widths[index] : 0
+            add(names, width: max(width, names.count), usage, via: via, weight: weight)
         }
     }
 
+    /// Adds one sampled request, which stands for `weight` requests.
+    private mutating func add(
+        _ names: [[UInt8]], width: Int, _ usage: KeySamples.Usage, via: String, weight: Double
+    ) {
+        let paths = names.map(KeyPrefix.path)
+        let slots = names.map { SlotID(key: $0.span).rawValue }
+        let isScattered = Set(paths).count > 1 || Set(slots).count > 1
+        let isTransaction = usage == .transaction || usage == .borrowingTransaction
+        let isBlocking = usage == .blocking || usage == .blocked
+        let isAtomic = usage == .undeclared || isScattered && usage != .splittable && !isBlocking
+        // The commands of a transaction are also sampled one by one.
+        let isRequest = !isTransaction && usage != .blocked
+        if isRequest { (requestCount, sampledCount) = (requestCount + weight, sampledCount + 1) }
+        let shares = Self.keyCounts(of: paths, width: width)
+        for (index, name) in names.enumerated() {
+            let (path, keyCount) = (paths[index], weight * shares[index])
+            var tally = PrefixTally(names: [name.hashValue], slots: [slots[index]])
+            tally.requestedNames = tally.names
+            tally.hasHomeKeys = !KeyPrefix.isSpread(name, by: rules)
+            if isRequest { tally.requestCount = keyCount / Double(width) }
+            if isBlocking { tally.blockingCommands = [via] }
+            if isBlocking, isScattered {
+                refusals.add("\(via) on several slots", reaching: PrefixCover.prefix(ofOnly: name))
+            }
+            if isAtomic {
+                tally.atomicUses = [via]
+                tally.atomicRequestCount = isRequest ? tally.requestCount : keyCount
+                tally.atomicCost.requestCount = keyCount / Double(width)
+                tally.atomicCost.width = Self.whole(
+                    paths.indices.reduce(0) { $0 + (paths[$1] == path ? shares[$1] : 0) })
+                if usage == .transaction {
+                    tally.atomicCost.commandCount = keyCount
+                } else {
+                    tally.atomicCost.borrowedKeyCount = keyCount
+                    borrowedValues.addUse(of: name, at: path, count: weight)
+                }
+            }
+            requested.add(tally, at: path)
+        }
+        guard names.count > 1 || usage == .undeclared else { return }
+        groups[Group(paths: Set(paths), via: via, isAtomic: usage != .splittable), default: 0] +=
+            weight
+        if groups.count > Self.groupLimit { pruneGroups() }
+    }
+
+    /// How many of a request's keys each sampled name stands for. Sampling drops only similar names, so an odd one stands for itself.
+    private static func keyCounts(of paths: [PrefixTree.Path], width: Int) -> [Double] {
+        var areCommon = paths.map { path in paths.count { $0 == path } > 1 }
+        if !areCommon.contains(true) { areCommon = paths.map { _ in true } }
+        let extra = Double(width - paths.count) / Double(areCommon.count { $0 })
+        return areCommon.map { $0 ? 1 + extra : 1 }
+    }
+
     private mutating func add(_ part: KeySamples.Scan, from peer: NodeID) {
+        for key in part.keys { borrowedValues.add(key) }
         if part.slots.lowerBound == 0 {
             home.add(part, from: peer, rules: rules)
         } else if !home.overlaps(part) {
@@ -212,15 +254,33 @@ struct PrefixSurvey {
                 + "\(counted(report.requests, "request")), so a small prefix may show 0. A key counts under its "
                 + "longest listed prefix. Rare requests can be missed, so check the advice against the application."
         )
-        let refused = refusals.requests(refusedBy: nil)
+        let refused = requests(refusedBy: nil)
         if !refused.isEmpty {
             notes.append(
                 "Any rule would refuse \(refused.joined(separator: ", ")). Send such commands on their own before spreading keys."
             )
         }
+        if !idleScripts.requests(refusedBy: nil).isEmpty || !idleScripts.unpredictable.isEmpty {
+            notes.append(
+                "A cached script that didn't run may belong to a rare job, another database or an old release. Observe while it "
+                    + "runs, for up to --seconds 600. SCRIPT FLUSH removes obsolete scripts."
+            )
+        }
+        if !cluster.reportsCosts || idleScripts.hasGaps {
+            notes.append(
+                cluster.reportsCosts
+                    ? "Too many cached scripts scan or flush keys, so some were not considered."
+                    : "Cached scripts and the width of requests are considered only once all nodes run 0.5.0."
+            )
+        }
+        if !report.add.isEmpty, cluster.isFullyReplicated {
+            notes.append(
+                "Every node has a replica of every shard, so spreading frees no memory until you add nodes."
+            )
+        }
         if !report.add.isEmpty, report.groups.contains(where: \.atomic) {
             notes.append(
-                "An atomic request for spread keys in several hash slots runs on the home shard, and takes three commits instead of one."
+                "An atomic request for spread keys in several hash slots goes through the home shard, and takes several commits instead of one."
             )
         }
         return notes

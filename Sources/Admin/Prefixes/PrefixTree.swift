@@ -9,8 +9,9 @@ struct PrefixTally {
     var outlierCount = 0.0
     var outlierByteCount = 0.0
     var requestCount = 0.0
-    /// The part of `requestCount` that belongs to `atomicUses`. A transaction counts as one request for each sampled key.
+    /// The part of `requestCount` that belongs to `atomicUses`. A transaction counts as one request for each command.
     var atomicRequestCount = 0.0
+    var atomicCost = AtomicCost()
     /// Whether some key matches no spread rule.
     var hasHomeKeys = false
     var hasCollections = false
@@ -20,6 +21,8 @@ struct PrefixTally {
     /// Hashes of the names that were stored or requested, and of the latter alone.
     var names: Set<Int> = []
     var requestedNames: Set<Int> = []
+    /// Two of the hash slots of those names, if they differ.
+    var slots: Set<UInt16> = []
 
     var isConstrained: Bool { !blockingCommands.isEmpty || !atomicUses.isEmpty }
 
@@ -30,6 +33,8 @@ struct PrefixTally {
         outlierByteCount += other.outlierByteCount
         requestCount += other.requestCount
         atomicRequestCount += other.atomicRequestCount
+        atomicCost.add(other.atomicCost)
+        for slot in other.slots where slots.count < 2 { slots.insert(slot) }
         hasHomeKeys = hasHomeKeys || other.hasHomeKeys
         hasCollections = hasCollections || other.hasCollections
         blockingCommands.formUnion(other.blockingCommands)

@@ -45,6 +45,7 @@ struct ShardScans {
             shards[index].visitedCount + part.visitedCount, largestQuantity)
         for key in part.keys {
             var tally = PrefixTally(hasCollections: key.isCollection, names: [key.name.hashValue])
+            tally.slots = [SlotID(key: key.name.span).rawValue]
             tally.hasHomeKeys = !KeyPrefix.isSpread(key.name, by: rules)
             if key.byteCount > part.byteCount / 200 {
                 (tally.outlierCount, tally.outlierByteCount) = (1, Double(key.byteCount))

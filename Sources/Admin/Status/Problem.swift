@@ -74,7 +74,7 @@ extension StatusReport {
             haltProblems,
             isStarting ? [] : silenceProblems(blockedByCopy: blocked), releaseProblems,
             warningProblems, copyProblems,
-            departureProblems, moveProblems, recoveryProblems,
+            departureProblems, moveProblems, recoveryProblems, spread?.problems ?? [],
         ]
         return groups.flatMap { $0 }.enumerated().sorted {
             ($0.element.severity, $0.offset) < ($1.element.severity, $1.offset)

@@ -81,23 +81,23 @@ extension StatusReport {
             proxies = status.proxies.map(Proxy.init).sorted { $0.requests > $1.requests }
         }
         cluster.recovery = commonRecovery
+        spread = SpreadStatus(status)
         let found = findProblems(warnings: status.warnings)
         problems = found.isEmpty ? nil : found
-        hints = capacityHints(status)
-        spread = SpreadStatus(status)
+        let allHints = capacityHints(status) + (spread?.hints ?? [])
+        hints = allHints.isEmpty ? nil : allHints
         top = TopLoad(status.loadSources)
     }
 
-    private func capacityHints(_ status: ClusterStatus) -> [CapacityHint]? {
+    private func capacityHints(_ status: ClusterStatus) -> [CapacityHint] {
         guard let shard = shards.first(where: { $0.databases?.contains(0) == true }),
             let leader = status.nodes.first(where: { $0.id.description == shard.leader }),
             let load = leader.activity?.databaseLoad
-        else { return nil }
+        else { return [] }
         let hosts = nodes.filter { node in shard.replicas.contains { $0.node == node.id } }
-        let hints = CapacityHint.hints(
+        return CapacityHint.hints(
             for: load, memoryLimit: hosts.compactMap(\.memory?.limit).min(),
             isSpread: !status.spreadPrefixes.isEmpty)
-        return hints.isEmpty ? nil : hints
     }
 }
 

@@ -25,7 +25,8 @@ package struct StatusTable {
             heading + (report.problems ?? []).flatMap(lines) + passed
             + report.missing.map { "NOT READY: \($0)" }
         let tables: [String] = [
-            ["", nodes], proxies, catchUp, moves, ["", shards], busyKeys, top,
+            ["", nodes], proxies, catchUp, moves, ["", shards], report.spread?.table ?? [],
+            busyKeys, top,
         ]
         .flatMap { $0 }
         let hints = (report.hints ?? []).flatMap { ["HINT: \($0.what)", "    \($0.advice)"] }

@@ -52,6 +52,12 @@ package struct ScriptStore: Sendable {
         entries.values.filter { $0.usedAt == nil }.map(\.script.source.text)
     }
 
+    /// All scripts, and all function libraries with their names.
+    package var sources: [(source: LuaSource, library: String?)] {
+        entries.values.map { ($0.script.source, nil) }
+            + libraries.all.values.map { ($0.source, $0.name) }
+    }
+
     subscript(id: ScriptID) -> Entry? { entries[id] }
 
     func presence(of id: ScriptID) -> ScriptDelivery.Presence {

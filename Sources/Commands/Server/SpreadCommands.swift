@@ -4,8 +4,8 @@ import Primitives
 package enum SpreadCommands {
     package static let rows: [Command] = [
         Command(
-            "SPREAD.CHECK slot:integer",
-            "For `martlet spread`: returns a shard's rules, and the progress of a move.",
+            "SPREAD.CHECK slot:integer [probe: cursor prefixes]",
+            "For `martlet spread`: returns a shard's rules, and the progress of a move; with a cursor, what new rules would match.",
             since: "0.4.0", group: .server, complexity: "O(1)", flags: [.admin, .noScript],
             featureVersion: FeatureVersion.spreadRules, does: .server(.long),
             permissions: .readsAll,

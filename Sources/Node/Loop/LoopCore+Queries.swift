@@ -137,7 +137,7 @@ extension LoopCore {
             let samples = services.executor.keySampler.poll(
                 by: observer, isLast: isLast, now: now.boot)
             subscribers.noteListeners(using: &services)
-            result = .encoded(samples.encoded)
+            result = .encoded(samples.encoded(for: services.cluster.metadata.featureVersion))
         case .inventory(let query):
             result = .encoded(
                 InventoryAnswer(to: query, now: now, reporter, replicas, services).bytes)

@@ -167,6 +167,7 @@ package struct LoopCore: ~Copyable {
                 + replicas.congestedShards(now: now.boot),
             now: now, using: &services)
         resumeSuspended(now: now)
+        if services.cluster.hasHadRules { watchMove(now: now.boot) }
         reporter.tick(now: now.boot, replicas, &services)
         replicas.reportStatus(now: now, using: &services)
     }

@@ -97,7 +97,13 @@ extension LoopCore {
         if command == .spreadCheck {
             let (machine, mover) = (replicas.shards[shard].ownedMachine, borrower?.mover)
             return services.answer(requester) {
-                SpreadCommand.check(machine, at: location.slot, mover, into: &$0.connections.writer)
+                if request.count > 2 {
+                    SpreadCommand.probe(
+                        request, machine, at: location.slot, into: &$0.connections.writer)
+                } else {
+                    SpreadCommand.check(
+                        machine, at: location.slot, mover, into: &$0.connections.writer)
+                }
             }
         }
         do throws(CommandError) {

@@ -5,6 +5,7 @@ import Replication
 import Sessions
 import ShardState
 import Telemetry
+import Topology
 
 /// What `INFO` shows of the process as a whole.
 struct ProcessFigures {
@@ -30,6 +31,7 @@ struct LoopReporter {
     private var reportedLatency = LatencyHistogram()
     /// This thread's recent CPU usage; `nil` where the shell doesn't measure it.
     var processorPercent: Int?
+    var moveWatch = MoveWatch()
     /// Since the last ``LoopActivity``, by the raw value of a ``DatabaseID``.
     private var roundTrips = InlineArray<17, Int>(repeating: 0)
 
@@ -87,6 +89,8 @@ struct LoopReporter {
         report.denialCounts = services.executor.denialCounts
         report.peakByteCount = process.peakByteCount
         report.usage = process.usage
+        report.spreadCosts = services.executor.spreadMeter.totals
+        report.spreadCosts.stall = moveWatch.stall
         report.systemByteCount = services.settings.host?.memoryByteCount ?? 0
         report.startupByteCount = services.settings.host?.startupByteCount ?? 0
         for index in services.connections.indices where services.connections[index].isOpen {
@@ -138,11 +142,18 @@ struct LoopReporter {
                 byteCount: machine.memoryByteCount(of: .whole(0)),
                 processorPercent: processorPercent)
         }
+        if services.cluster.hasHadRules {
+            let rules = services.cluster.spreadRules
+            services.executor.spreadMeter.tick(rules: rules.prefixes + rules.nextPrefixes, now: now)
+            activity.spreadCosts = services.executor.spreadMeter.recent
+            activity.spreadCosts.stall = moveWatch.stall
+        }
         if services.settings.proxyListener != nil {
             let clientCount = services.connections.indices.count {
                 services.connections[$0].isOpen && services.connections[$0].hasSocket
             }
             activity.proxy = ProxyActivity(services.counters, rates, clientCount: clientCount)
+            activity.proxy?.spreadCosts = services.executor.spreadMeter.recent
         }
         services.outbox.post(.activity(activity), to: .controlPlane)
     }

@@ -27,6 +27,25 @@ enum SpreadCommand {
         }
     }
 
+    /// Answers with the next cursor, the end of the slot's range, and for each of the prefixes, which spaces separate, the bits
+    /// of a ``RuleProbe/Finding``.
+    static func probe(
+        _ request: borrowing Request, _ machine: StateMachine, at slot: SlotID,
+        into reply: inout ReplyWriter
+    ) {
+        guard request.count == 4, let cursor = UInt64(request.text(2)),
+            var probe = RuleProbe(request.text(3).split(separator: " ").map(String.init))
+        else { return reply.error(CommandError.syntax.text) }
+        let next = probe.scan(machine, from: cursor)
+        reply.array(2 + probe.findings.count)
+        reply.bulk("\(next)")
+        reply.integer(Int(machine.slots.lastSlot(ofRangeWith: slot).rawValue))
+        for finding in probe.findings {
+            let workerBits: Int = (finding.hasWorker ? 2 : 0) | (finding.refusesWorker ? 4 : 0)
+            reply.integer(workerBits | (finding.hasKey ? 1 : 0))
+        }
+    }
+
     /// The metadata accepts only a successor of its rules, which serializes concurrent changes.
     static func set(
         _ request: borrowing Request, from index: SessionIndex, _ eviction: EvictionRules,

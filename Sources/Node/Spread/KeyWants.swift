@@ -22,6 +22,7 @@ struct KeyWants {
         /// Whether it was in a loan that turned out too large.
         fileprivate var goesAlone = false
         fileprivate(set) var isTooLarge = false
+        fileprivate var isMetered = false
         /// Set if an owner of its keys has no memory left.
         fileprivate(set) var memoryError: CommandError?
     }
@@ -55,6 +56,13 @@ struct KeyWants {
         wants[session.index] = Want(
             session: session, fingerprint: fingerprint, order: lastOrder, addedAt: now, seenAt: now,
             keys: keys)
+    }
+
+    /// The keys of a request that may run now, but only once, since it may be admitted again.
+    mutating func takeKeysToMeter(of session: SessionIndex) -> [[UInt8]]? {
+        guard let want = wants[session], want.isReady, !want.isMetered else { return nil }
+        wants[session]?.isMetered = true
+        return want.keys
     }
 
     mutating func remove(_ session: SessionIndex) { wants[session] = nil }

@@ -6,6 +6,7 @@ import RESP
 import Replication
 import Sessions
 import ShardState
+import Telemetry
 import Topology
 
 /// Performs the decisions of ``KeyGate`` and ``KeyBorrower``. Needed only if ``ClusterView/hasHadRules``.
@@ -25,6 +26,10 @@ extension LoopCore {
         {
         case .admit(let admitted):
             terms = admitted
+            if let keys = borrower?.wants.takeKeysToMeter(of: session) {
+                services.executor.spreadMeter.noteRequest(
+                    for: keys, on: replicas.shards[shard].ownedMachine)
+            }
             return nil
         case .giveWay: return .wait(.backlog(group))
         case .wait:
@@ -47,7 +52,9 @@ extension LoopCore {
                 .notDone(services.connections.reserveReply(for: requester), isDetour: true))
             keyGate.endWait(of: session)
             return .accepted
-        case .refuse(let error): disposition = services.refuse(requester, error)
+        case .refuse(let error):
+            if error == .loanTooLarge { meterLargeRequest(request, row, on: shard) }
+            disposition = services.refuse(requester, error)
         case .acknowledge: disposition = services.acknowledge(requester)
         }
         leaveGate(disposition, of: session, on: shard)
@@ -69,6 +76,19 @@ extension LoopCore {
             keyGate.endWant(of: session, &borrower)
         }
     }
+
+    /// Counts a refusal for size, whose error names no rule.
+    private mutating func meterLargeRequest(
+        _ request: borrowing Request, _ row: Int, on shard: ShardIndex
+    ) {
+        let machine = replicas.shards[shard].ownedMachine
+        let keys = KeyOwnership(request, row: row, at: nil, on: machine, services.executor)
+            .otherKeys
+        services.executor.spreadMeter.note(.loanTooLarge, of: keys, by: machine.spreadRules)
+    }
+
+    @inline(never)
+    mutating func watchMove(now: Instant) { reporter.moveWatch.observe(borrower?.mover, now: now) }
 
     /// Sends the next steps of loans and moves, and returns whether there were any.
     @inline(never)

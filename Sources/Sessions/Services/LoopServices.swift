@@ -171,6 +171,7 @@ package struct LoopServices: ~Copyable {
     /// Answers a request with an error, without executing it.
     @inline(never)
     package mutating func refuse(_ requester: Requester, _ error: CommandError) -> Disposition {
+        if cluster.hasHadRules { executor.spreadMeter.note(error: error.text) }
         let reply = connections.beginReply(to: requester)
         connections.writer.error(error.text)
         endReply(reply)
@@ -181,6 +182,7 @@ package struct LoopServices: ~Copyable {
     /// Answers a reserved reply with an error.
     @inline(never)
     package mutating func fail(_ ticket: ReplyTicket, _ text: String) {
+        if cluster.hasHadRules { executor.spreadMeter.note(error: text) }
         var ticket = ticket
         ticket.version = .two
         let reply = connections.beginReply(ticket)

@@ -207,6 +207,7 @@ extension CommandExecutor {
             end(script, isAborted: true, on: machine, &context)
             context.report.work = work
             lua.messages.removeAll()
+            if script.isMeasured { meter(refusal, on: machine) }
             throw refusal
         }
         if ending == .answered, script.tally?.isAllowed(in: context.scriptTerms.memory) == false {
@@ -227,8 +228,10 @@ extension CommandExecutor {
         isRead: Bool,
         hasFailed: Bool, _ context: inout ExecutionContext
     ) {
-        if scriptTrace.isOn, script.isMeasured, context.database == KeySampler.database {
-            sample(request, source: call.source, keyCount: call.keyCount, used: script.usedKeys)
+        if scriptTrace.isOn, script.isMeasured {
+            sample(
+                request, source: call.source, keyCount: call.keyCount, used: script.usedKeys,
+                in: context.database)
         }
         if !isRead, script.counts, context.scriptTerms.memory != .full {
             forecast(script, request, context)
@@ -270,15 +273,22 @@ extension CommandExecutor {
 
     @inline(never)
     private mutating func sample(
-        _ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys?
+        _ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys?,
+        in database: DatabaseID
     ) {
         let script = SampledScript(
-            request, source: source, keyCount: keyCount, used: used ?? SampledKeys())
+            request, source: source, keyCount: keyCount, used: used ?? SampledKeys(),
+            in: database)
         if keySampler.isActive {
             keySampler.add(script)
         } else {
             scriptTrace.add(script)
         }
+    }
+
+    @inline(never)
+    private mutating func meter(_ refusal: CommandError, on machine: ReplicatedState) {
+        spreadMeter.note(refusal, of: machine.discovery.keys, by: machine.spreadRules)
     }
 
     /// Rolls back a script that has used keys without custody.
@@ -300,9 +310,11 @@ extension CommandExecutor {
         // The other replicas skip this script, and run the rest of the transaction.
         if !miss.isReplicated, machine.transactionUndo != nil {
             machine.discovery.forgetMiss()
-            throw CommandError(
+            let refusal = CommandError(
                 "CROSSSLOT in a transaction that writes, a read-only script must declare its keys in KEYS (see martlet spread)"
             )
+            if script.isMeasured { meter(refusal, on: machine) }
+            throw refusal
         }
         reply.dropReply()
         // The rest of a transaction runs too, to reveal the keys of its other scripts.

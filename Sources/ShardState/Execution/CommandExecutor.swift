@@ -63,6 +63,7 @@ package struct CommandExecutor: ~Copyable {
     package var scriptFlush: FlushNotice?
     package var scriptTrace = ScriptTrace()
     package var keySampler = KeySampler()
+    package var spreadMeter = SpreadMeter()
 
     package init(_ settings: LoopSettings, seed: UInt64) {
         loop = (settings.loopIndex, settings.loopCount)
@@ -630,6 +631,7 @@ package struct CommandExecutor: ~Copyable {
         fileprivate let scriptFlush: FlushNotice?
         fileprivate let scriptTrace: ScriptTrace
         fileprivate let calls: CommandCalls
+        fileprivate let spreadMeter: SpreadMeter
         fileprivate let accessLog: AccessLog
         fileprivate let denialCounts: [Int]
         fileprivate let messages: [(isWarning: Bool, text: [UInt8])]
@@ -642,6 +644,7 @@ package struct CommandExecutor: ~Copyable {
         return Records(
             abortWarning: abortWarning.take(), scriptFlush: scriptFlush.take(),
             scriptTrace: exchange(&scriptTrace, with: ScriptTrace()), calls: calls,
+            spreadMeter: exchange(&spreadMeter, with: SpreadMeter()),
             accessLog: exchange(&accessLog, with: AccessLog()),
             denialCounts: exchange(&denialCounts, with: zeros),
             messages: exchange(&lua.messages, with: []))
@@ -649,6 +652,7 @@ package struct CommandExecutor: ~Copyable {
 
     package mutating func add(_ records: Records) {
         calls.add(records.calls)
+        spreadMeter.add(records.spreadMeter)
         scriptFlush = records.scriptFlush
         scriptTrace.add(records.scriptTrace)
         for script in records.scriptTrace.scripts { keySampler.add(script) }

@@ -35,7 +35,8 @@ package struct KeySampler {
         var samples = KeySamples()
         if let index = windows.index(of: observer) {
             samples = windows[valueAt: index].take(now: now)
-            samples.hasGaps = hasDroppedTransactions
+            samples.hasGaps =
+                hasDroppedTransactions || isLast && windows[valueAt: index].hasUnreadScripts
         } else if windows.count < Self.observerLimit {
             windows[observer] = SamplingWindow(seed: observer, now: now)
             (isActive, samples.isFirst) = (true, true)
@@ -59,7 +60,11 @@ package struct KeySampler {
     ) {
         switch command.sessionCommand {
         case .exec?:
-            if let keys = transactions[connection] { add(keys, .transaction) }
+            if let keys = transactions[connection] {
+                add(
+                    keys, keys.needsLoan ? .borrowingTransaction : .transaction,
+                    width: keys.useCount)
+            }
             transactions[connection] = nil
         case .discard?, .reset?, .unwatch?: if !isQueued { transactions[connection] = nil }
         default: break
@@ -114,20 +119,25 @@ package struct KeySampler {
         if possibleCalls.count >= Self.sourceLimit { possibleCalls.removeAll() }
         let calls = possibleCalls[script.source.id] ?? PossibleCalls(in: script.source.text)
         possibleCalls[script.source.id] = calls
+        for index in 0..<windows.count where !calls.isEmpty {
+            windows[valueAt: index].noteRun(of: script.source.id)
+        }
+        guard script.database == Self.database else { return }
         add(calls.requests(using: script.keys.names))
         add(script.keys.patterns)
-        add(script.keys, script.usage)
+        add(script.keys, script.usage, width: script.width)
     }
 
-    mutating func add(_ keys: SampledKeys, _ usage: KeySamples.Usage) {
+    mutating func add(_ keys: SampledKeys, _ usage: KeySamples.Usage, width: Int = 0) {
+        let keyCount = keys.names.count > 1 ? max(keys.names.count, width) : 1
         for index in 0..<windows.count where !keys.names.isEmpty {
-            windows[valueAt: index].add(usage, row: 0, command: "", keyCount: keys.names.count) {
-                keys
+            windows[valueAt: index].add(usage, row: 0, command: "", keyCount: keyCount) {
+                (keys.names, max(keys.names.count, width))
             }
         }
     }
 
-    /// Continues each window's scan of one of the shards that this loop leads. A scan begins with the search indexes and the blocked clients.
+    /// Continues each window's scan of one of the shards that this loop leads. A scan begins with the search indexes, the blocked clients and the cached scripts.
     package mutating func scan(_ machines: [StateMachine]) {
         let shards = machines.compactMap {
             machine -> (machine: StateMachine, slots: ClosedRange<UInt16>)? in
@@ -137,6 +147,7 @@ package struct KeySampler {
             return (machine, low.first.rawValue...high.last.rawValue)
         }
         for index in 0..<windows.count {
+            windows[valueAt: index].continueScripts()
             guard let next = windows[valueAt: index].nextToScan(among: shards.map { $0.slots })
             else { continue }
             let (machine, slots) = shards[next]
@@ -148,6 +159,7 @@ package struct KeySampler {
                             command: "ft.search",
                             start: Array($0.prefix.prefix(KeySamples.nameByteLimit)))
                     }, .pattern)
+                windows[valueAt: index].addCached(machine.scripts.sources)
                 add(machine.blockedClients, to: index)
                 if let local = machine.local { add(local.waitingReads, to: index) }
             }
@@ -168,22 +180,7 @@ package struct KeySampler {
     }
 
     private mutating func add(_ blockedClients: borrowing BlockedClientQueue, to index: Int) {
-        let numbers = blockedClients.numbers
-        let step = 1 + numbers.count / Self.blockedClientLimit
-        for position in stride(from: 0, to: numbers.count, by: step) {
-            guard let blockedClient = blockedClients[numbers[position]],
-                blockedClient.database == Self.database
-            else {
-                continue
-            }
-            let bytes = blockedClient.request
-            var frame = RequestFrame()
-            guard
-                case .complete? = try? RequestParser(limits: .unlimited).parse(
-                    bytes.span, into: &frame)
-            else { continue }
-            let request = Request(bytes: bytes.span, frame: frame)
-            guard let row = CommandTable.standard.row(of: request) else { continue }
+        blockedClients.forEachSample(limit: Self.blockedClientLimit) { request, row in
             add(request, row: row, CommandTable.standard.rows[row], .blocked, to: index)
         }
     }
@@ -207,7 +204,7 @@ package struct KeySampler {
         {
             var keys = SampledKeys()
             keys.add(keysOf: request, command)
-            return keys
+            return (keys.names, keys.distinctCount)
         }
     }
 }

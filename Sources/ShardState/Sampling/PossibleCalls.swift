@@ -34,6 +34,17 @@ struct PossibleCalls {
         }
     }
 
+    var isEmpty: Bool { known.isEmpty && computed.isEmpty }
+
+    /// Each command with what its keys begin with; `nil` if the source doesn't tell.
+    var all: [(command: String, start: [UInt8]?)] {
+        var calls: [(command: String, start: [UInt8]?)] = computed.map { ($0, nil) }
+        for stratum in known.strata {
+            for start in stratum.requests.joined() { calls.append((stratum.command, start)) }
+        }
+        return calls
+    }
+
     /// What a run with these keys can reach. A computed pattern is assumed to stay within their prefixes.
     func requests(using names: [[UInt8]]) -> RefusableRequests {
         var requests = known

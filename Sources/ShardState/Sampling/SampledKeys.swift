@@ -1,5 +1,6 @@
 import Commands
 import Lua
+import Primitives
 import RESP
 import Telemetry
 
@@ -15,10 +16,17 @@ package struct SampledKeys: Sendable {
     package private(set) var names: [[UInt8]] = []
     /// Those of a script's calls.
     private(set) var patterns = RefusableRequests()
+    /// How many keys its commands name, counting repetitions.
+    private(set) var useCount = 0
+    /// Whether one of its commands is a script, or has keys in several hash slots.
+    private(set) var needsLoan = false
     /// How many leading bytes the last dropped name shared with another. No two kept names share more.
     private var droppedLength = Int.max
 
     package init() {}
+
+    /// How many distinct keys it has. Once names were dropped, repetitions count too.
+    var distinctCount: Int { droppedLength == .max ? names.count : max(names.count, useCount) }
 
     package mutating func add(_ key: Span<UInt8>) { add(name: KeySamples.name(of: key)) }
 
@@ -28,7 +36,13 @@ package struct SampledKeys: Sendable {
         let step = 1 + indices.count / Self.argumentLimit
         for position in stride(from: 0, to: indices.count, by: step) {
             add(request[indices[position]])
+            if position > 0, !needsLoan {
+                needsLoan =
+                    SlotID(key: request[indices[position]]) != SlotID(key: request[indices[0]])
+            }
         }
+        useCount += indices.count
+        if command.categories.contains(.scripting) { needsLoan = true }
         if step > 1, let last = indices.last { add(request[last]) }
         guard command.behavior.reach == .anyKeys, command.categories.contains(.list) else { return }
         for index in stride(from: 3, to: min(request.count, Self.argumentLimit), by: 1) {
@@ -81,12 +95,17 @@ struct SampledScript: Sendable {
     private(set) var keys: SampledKeys
     let usage: KeySamples.Usage
     let source: LuaSource
+    let database: DatabaseID
+    let width: Int
 
     /// With more declared keys than this, undeclared ones are sampled but not recognized as such.
     private static let declaredLimit = 1024
 
-    init(_ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys) {
-        (keys, self.source) = (used, source)
+    init(
+        _ request: borrowing Request, source: LuaSource, keyCount: Int, used: SampledKeys,
+        in database: DatabaseID
+    ) {
+        (keys, self.source, self.database) = (used, source, database)
         var undeclared = used.names
         for position in 0..<min(keyCount, Self.declaredLimit) {
             let name = KeySamples.name(of: request[3 + position])
@@ -94,5 +113,6 @@ struct SampledScript: Sendable {
             if position < SampledKeys.argumentLimit { keys.add(request[3 + position]) }
         }
         usage = undeclared.isEmpty || keyCount > Self.declaredLimit ? .script : .undeclared
+        width = max(keys.distinctCount, keyCount > SampledKeys.argumentLimit ? keyCount : 0)
     }
 }

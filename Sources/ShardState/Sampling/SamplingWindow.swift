@@ -1,4 +1,5 @@
 import Keyspace
+import Lua
 import Primitives
 import Telemetry
 
@@ -16,6 +17,7 @@ struct SamplingWindow {
     /// Between two polls. Beyond it, a reservoir gets only one place.
     private static let requestLimit = 1024
     private static let storedKeyLimit = 4096
+    private static let scriptLimit = 4096
     private static let keysPerTick = 1000
     /// A scan reports about this many keys by count and as many by size, but at least one in `weightLimit`.
     private static let scanSampleSize = 10_000
@@ -29,6 +31,9 @@ struct SamplingWindow {
     private var parts = SortedMap<UInt16, KeySamples.Scan>()
     private var scans = SortedMap<UInt16, Progress>()
     private var storedKeyCount = 0
+    private var scriptReader = CachedScriptReader()
+    private var cachedCalls: [KeySamples.CachedCall] = []
+    private var ranScripts = SortedMap<ScriptID, Bool>()
     private var generator: SeededGenerator
 
     init(seed: UInt64, now: Instant) {
@@ -49,23 +54,45 @@ struct SamplingWindow {
 
     /// Counts a request, and calls `keys` only if it enters the sample.
     mutating func add(
-        _ usage: KeySamples.Usage, row: Int, command: String, keyCount: Int, keys: () -> SampledKeys
+        _ usage: KeySamples.Usage, row: Int, command: String, keyCount: Int,
+        keys: () -> (names: [[UInt8]], width: Int)
     ) {
-        let id = row << 8 | Int(usage.rawValue) << 4 | min(keyCount, 4)
+        let group = keyCount >= SpreadCosts.costlyKeyCount ? 5 : min(keyCount, 4)
+        let id = row << 8 | Int(usage.rawValue) << 4 | group
         let (index, isFound) = strata.position(of: id)
         if !isFound { strata[id] = KeySamples.Stratum(usage: usage, command: command) }
         strata[valueAt: index].count += 1
         let size = strata[valueAt: index].requests.count
         if size == 0 || size < Self.reservoirSize && requestCount < Self.requestLimit {
             requestCount += 1
-            strata[valueAt: index].requests.append(keys().names)
+            let (names, width) = keys()
+            strata[valueAt: index].requests.append(names)
+            strata[valueAt: index].widths.append(width)
         } else {
             let place = generator.below(strata[valueAt: index].count)
-            if place < size { strata[valueAt: index].requests[place] = keys().names }
+            guard place < size else { return }
+            let (names, width) = keys()
+            strata[valueAt: index].requests[place] = names
+            strata[valueAt: index].widths[place] = width
         }
     }
 
     mutating func add(_ requests: RefusableRequests) { refusable.add(requests) }
+
+    mutating func noteRun(of script: ScriptID) {
+        if ranScripts.count < Self.scriptLimit { ranScripts[script] = true }
+    }
+
+    mutating func addCached(_ sources: [(source: LuaSource, library: String?)]) {
+        scriptReader.add(sources)
+    }
+
+    /// Reads the next cached scripts, unless the next poll has enough to take.
+    mutating func continueScripts() {
+        if cachedCalls.count < Self.scriptLimit { cachedCalls += scriptReader.readNext() }
+    }
+
+    var hasUnreadScripts: Bool { !scriptReader.isDone }
 
     /// Visits the next keys. A key's chance to be reported grows with its size, so no large one is passed over.
     mutating func continueScan(of keyspace: borrowing Keyspace, slots: ClosedRange<UInt16>) {
@@ -103,6 +130,9 @@ struct SamplingWindow {
     mutating func take(now: Instant) -> KeySamples {
         var samples = KeySamples()
         (samples.strata, samples.scans) = (strata.values + refusable.strata, parts.values)
+        samples.cachedCalls = exchange(&cachedCalls, with: [])
+        samples.ranScripts = ranScripts.keys.map(\.digits)
+        ranScripts.removeAll()
         refusable = RefusableRequests()
         parts.removeAll()
         strata.removeAll()

@@ -262,13 +262,6 @@ package struct KeyOwnership {
 }
 
 extension CommandError {
-    /// The refusal of a request that a rule makes impossible.
-    package static func unservable(_ objection: String, rule: String?) -> Self {
-        CommandError(
-            "CROSSSLOT \(objection). Nothing was written. To allow it, run martlet spread --remove '\(rule ?? "PREFIX")'"
-        )
-    }
-
     package static let outOfCustody = CommandError(
         "TRYAGAIN the request's keys are changing shards, and nothing was done. If this persists, run martlet spread"
     )

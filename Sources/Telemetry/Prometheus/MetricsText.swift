@@ -25,6 +25,7 @@ package enum MetricsText {
             addStorage(report, to: &page)
             addEviction(report, to: &page)
             addBacklog(report, to: &page)
+            add(report.spreadCosts, to: &page)
         }
         add(node, to: &page)
         return page.text

@@ -22,6 +22,8 @@ package struct KeySamples: Equatable, Sendable {
         case queuedPattern = 9
         /// The keys of blocking commands on several hash slots, named as for ``pattern``. They are also sampled as ``blocking``.
         case blockingAcrossSlots = 10
+        /// A ``transaction`` with a script, or with a command on several hash slots.
+        case borrowingTransaction = 11
     }
 
     /// A uniform sample of similar requests; for those that a spread rule can refuse, a ``PrefixCover`` of all.
@@ -32,10 +34,27 @@ package struct KeySamples: Equatable, Sendable {
         package var count: Int
         /// The key names of each sampled request.
         package var requests: [[[UInt8]]]
+        /// How many keys each of them has, including those whose names were dropped. Empty if that is unknown.
+        package var widths: [Int] = []
 
         package init(usage: Usage, command: String, count: Int = 0, requests: [[[UInt8]]] = []) {
             (self.usage, self.command) = (usage, command)
             (self.count, self.requests) = (count, requests)
+        }
+    }
+
+    /// A command on the whole database in the source of a stored script or function library.
+    package struct CachedCall: Equatable, Sendable {
+        /// The digits of the source's SHA-1.
+        package let script: [UInt8]
+        package let library: String?
+        package let command: String
+        /// What the keys that it reaches begin with; `nil` if its pattern is computed.
+        package let start: [UInt8]?
+
+        package init(script: [UInt8], library: String?, command: String, start: [UInt8]?) {
+            (self.script, self.library) = (script, library)
+            (self.command, self.start) = (command, start)
         }
     }
 
@@ -74,6 +93,9 @@ package struct KeySamples: Equatable, Sendable {
 
     package var strata: [Stratum] = []
     package var scans: [Scan] = []
+    package var cachedCalls: [CachedCall] = []
+    /// The sources with such calls that have run, in any database.
+    package var ranScripts: [[UInt8]] = []
     /// Whether requests were left out because of a limit.
     package var hasGaps = false
     /// Whether this poll opened the observation window.
@@ -90,11 +112,16 @@ package struct KeySamples: Equatable, Sendable {
         return name
     }
 
-    package var encoded: [UInt8] {
-        var bytes: [UInt8] = [hasGaps ? 1 : 0, isFirst ? 1 : 0]
+    package var encoded: [UInt8] { encoded(for: FeatureVersion.newest) }
+
+    /// Below ``FeatureVersion/spreadCosts``, it leaves out what an observer of an earlier release can't read.
+    package func encoded(for featureVersion: UInt16) -> [UInt8] {
+        let hasCosts = featureVersion >= FeatureVersion.spreadCosts
+        var bytes: [UInt8] = [(hasGaps ? 1 : 0) | (hasCosts ? 2 : 0), isFirst ? 1 : 0]
         bytes.append(littleEndian: UInt32(strata.count))
         for stratum in strata {
-            bytes.append(stratum.usage.rawValue)
+            let isNew = stratum.usage == .borrowingTransaction
+            bytes.append((isNew && !hasCosts ? .transaction : stratum.usage).rawValue)
             bytes.append(sized: stratum.command)
             bytes.append(littleEndian: UInt64(stratum.count))
             bytes.append(littleEndian: UInt32(stratum.requests.count))
@@ -105,7 +132,25 @@ package struct KeySamples: Equatable, Sendable {
         }
         bytes.append(littleEndian: UInt16(scans.count))
         for scan in scans { Self.append(scan, to: &bytes) }
+        if hasCosts { appendCosts(to: &bytes) }
         return bytes
+    }
+
+    private func appendCosts(to bytes: inout [UInt8]) {
+        for stratum in strata {
+            bytes.append(littleEndian: UInt32(stratum.widths.count))
+            for width in stratum.widths { bytes.append(littleEndian: UInt32(clamping: width)) }
+        }
+        bytes.append(littleEndian: UInt32(cachedCalls.count))
+        for call in cachedCalls {
+            bytes.append(sized: call.script)
+            bytes.append(sized: call.library ?? "")
+            bytes.append(sized: call.command)
+            bytes.append(call.start == nil ? 0 : 1)
+            if let start = call.start { bytes.append(sized: start) }
+        }
+        bytes.append(littleEndian: UInt32(ranScripts.count))
+        for script in ranScripts { bytes.append(sized: script) }
     }
 
     private static func append(_ scan: Scan, to bytes: inout [UInt8]) {
@@ -125,7 +170,8 @@ package struct KeySamples: Equatable, Sendable {
     }
 
     package init(reading reader: inout ByteReader) throws(DecodingFailure) {
-        hasGaps = try reader.read(UInt8.self, "gaps") != 0
+        let flags = try reader.read(UInt8.self, "flags")
+        hasGaps = flags & 1 != 0
         isFirst = try reader.read(UInt8.self, "first poll") != 0
         for _ in 0..<(try reader.read(UInt32.self, "strata")) {
             guard let usage = Usage(rawValue: try reader.read(UInt8.self, "usage")) else {
@@ -145,6 +191,28 @@ package struct KeySamples: Equatable, Sendable {
         }
         for _ in 0..<(try reader.read(UInt16.self, "scans")) {
             scans.append(try Self.scan(from: &reader))
+        }
+        if flags & 2 != 0 { try readCosts(from: &reader) }
+    }
+
+    private mutating func readCosts(from reader: inout ByteReader) throws(DecodingFailure) {
+        for index in strata.indices {
+            for _ in 0..<(try reader.read(UInt32.self, "widths")) {
+                strata[index].widths.append(Int(try reader.read(UInt32.self, "width")))
+            }
+        }
+        for _ in 0..<(try reader.read(UInt32.self, "cached calls")) {
+            let script = try reader.readSized("script")
+            let library = try reader.readText("library")
+            let command = try reader.readText("command")
+            let hasStart = try reader.read(UInt8.self, "kind of pattern") != 0
+            cachedCalls.append(
+                CachedCall(
+                    script: script, library: library.isEmpty ? nil : library, command: command,
+                    start: hasStart ? try reader.readSized("pattern") : nil))
+        }
+        for _ in 0..<(try reader.read(UInt32.self, "scripts")) {
+            ranScripts.append(try reader.readSized("script"))
         }
     }
 

@@ -48,6 +48,8 @@ package struct LoopReport: Sendable {
     /// The node's reserve above ``memoryLimit``; 0 while it has no long queue.
     package var queueReserveByteCount = 0
     package var backlog: Backlog?
+    /// See ``SpreadMeter/totals``.
+    package var spreadCosts = SpreadCosts()
     /// What of ``memoryByteCount`` was removed and is still to be freed, and how many values and tables that is.
     package var garbageByteCount = 0
     package var garbageCount = 0
@@ -162,6 +164,7 @@ package struct LoopReport: Sendable {
         memoryLimit = max(memoryLimit, other.memoryLimit)
         queueReserveByteCount = max(queueReserveByteCount, other.queueReserveByteCount)
         backlog = Backlog.worse(backlog, other.backlog)
+        spreadCosts.add(other.spreadCosts)
         garbageByteCount += other.garbageByteCount
         garbageCount += other.garbageCount
         queuedEventByteCount += other.queuedEventByteCount

@@ -37,6 +37,8 @@ package struct NodeActivity: Equatable, Sendable {
     package var loadSources = LoadSources()
     /// Whether it has lately refused clients at `maxclients`. Sent from ``FeatureVersion/loadSources`` on.
     package var refusesClients = false
+    /// Sent from ``FeatureVersion/spreadCosts`` on.
+    package var spreadCosts = SpreadCosts()
 
     package init() {}
 }
@@ -91,6 +93,7 @@ package struct LoopActivity: Sendable {
     package var loadSources = LoadSources()
     package var refusesClients = false
     package var databaseLoad: DatabaseLoad?
+    package var spreadCosts = SpreadCosts()
     /// For each numbered database, how often its clients have sent input. A pipeline usually counts once.
     package var roundTrips = [Int](repeating: 0, count: DatabaseID.wholeCount)
 
@@ -110,6 +113,7 @@ extension NodeActivity {
         case backlog = 5
         case loadSources = 6
         case refusesClients = 7
+        case spreadCosts = 12
     }
 
     /// - Parameters:
@@ -127,6 +131,7 @@ extension NodeActivity {
             slowCommands += loop.slowCommands
             databaseLoad = databaseLoad ?? loop.databaseLoad
             backlog = Backlog.worse(backlog, loop.backlog)
+            spreadCosts.add(loop.spreadCosts)
             if loop.refusesClients { refusesClients = true }
         }
         roundTrips = (0..<DatabaseID.wholeCount).map { number in
@@ -188,6 +193,10 @@ extension NodeActivity {
             bytes.append(Section.loadSources.rawValue)
             loadSources.encode(into: &bytes)
         }
+        if !spreadCosts.isEmpty, featureVersion >= FeatureVersion.spreadCosts {
+            bytes.append(Section.spreadCosts.rawValue)
+            spreadCosts.encode(into: &bytes)
+        }
         if refusesClients, featureVersion >= FeatureVersion.loadSources {
             bytes.append(Section.refusesClients.rawValue)
         }
@@ -229,6 +238,7 @@ extension NodeActivity {
             case .loopCount: loopCount = max(1, Int(try reader.read(UInt8.self, "event loops")))
             case .backlog: backlog = try Backlog(reading: &reader)
             case .loadSources: loadSources = try LoadSources(reading: &reader)
+            case .spreadCosts: spreadCosts = try SpreadCosts(reading: &reader)
             case .refusesClients: refusesClients = true
             case nil: throw DecodingFailure(what: "section", offset: 0)
             }

@@ -9,6 +9,8 @@ package struct ProxyActivity: Equatable, Sendable {
     /// Totals, which `CONFIG RESETSTAT` keeps.
     package var requestCount = 0
     package var failureCount = 0
+    /// The requests that it has refused itself. Nodes of earlier releases ignore them.
+    package var spreadCosts = SpreadCosts()
 
     package init() {}
 
@@ -25,6 +27,7 @@ package struct ProxyActivity: Equatable, Sendable {
         failureRate = Int(try reader.read(UInt32.self, "failure rate"))
         requestCount = try reader.readQuantity("requests")
         failureCount = try reader.readQuantity("failures")
+        if !reader.isAtEnd { spreadCosts = try SpreadCosts(reading: &reader) }
     }
 
     package var encoded: [UInt8] {
@@ -35,6 +38,7 @@ package struct ProxyActivity: Equatable, Sendable {
         for total in [requestCount, failureCount] {
             bytes.append(littleEndian: UInt64(clamping: total))
         }
+        if !spreadCosts.isEmpty { spreadCosts.encode(into: &bytes) }
         return bytes
     }
 }

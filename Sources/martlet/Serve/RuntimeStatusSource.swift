@@ -99,7 +99,7 @@ struct RuntimeStatusSource: StatusSource {
             return
                 "database 0 is already spread over all shards (\(DatabaseID.kindSetting) is \"sharded\")"
         }
-        try observer.observe(runtime, seconds: seconds, spread: SpreadStatus(status))
+        try observer.observe(runtime, seconds: seconds, in: SurveyedCluster(status))
         return nil
     }
 
