@@ -66,6 +66,9 @@ final class ClusterRig {
     var beforeTurn: (_ node: Int, [ClosedRange<UInt16>]) -> Void = { _, _ in }
     /// Whether the loops of a node hear from each other who leads.
     var deliversStatusBetweenLoops = true
+    /// The nodes whose WAL requests are left undone, while their snapshots go on.
+    var busyWALs: [Int] = []
+    var onDiskRequest: (_ node: Int, DiskRequest) -> Void = { _, _ in }
     /// Whether worker threads take until ``finishJobs()``.
     var holdsJobs = false
     /// Whether reads of the WAL, and the snapshot requests behind them, are left undone.
@@ -496,12 +499,15 @@ final class ClusterRig {
     private func settle(_ node: Int, _ loop: Int) -> Bool {
         let box = core(node, loop: loop)
         if let slots = box.core.slots(of: GroupID(1)) { beforeTurn(node, slots) }
+        var requests: [LoopEffect] = []
+        box.core.startFsync(now: now, into: &requests)
+        for request in requests { carryOut(request, of: node, loop) }
         box.core.endTurn(now: now)
         let effects = box.core.takeEffects()
         var isQuiet = effects.isEmpty
         for effect in effects { carryOut(effect, of: node, loop) }
         if machines[node].isDiskHung { return isQuiet }
-        while !machines[node].waiting[loop].isEmpty {
+        while !machines[node].waiting[loop].isEmpty, !busyWALs.contains(node) {
             isQuiet = false
             complete(machines[node].waiting[loop].removeFirst(), on: node, loop)
         }
@@ -546,7 +552,9 @@ final class ClusterRig {
                 machines[node].received[loop][id, default: []].append(copying: bytes)
                 return bytes.count
             }
-        case .disk(let request): machines[node].waiting[loop].append(request)
+        case .disk(let request):
+            onDiskRequest(node, request)
+            machines[node].waiting[loop].append(request)
         case .snapshot(let request): machines[node].waitingSnapshots[loop].append(request)
         case .post(.groupStatus, .loop) where !deliversStatusBetweenLoops: break
         case .post(let message, .loop(let target)):

@@ -11,16 +11,20 @@ import Testing
         let client = rig.connect(0)
         expect(rig.run([["SET", "{b}", "0"]], on: client), equals: "+OK\r\n")
         rig.setDisk(of: 0, isHung: true)
-        // The others make the majority for the first; the second finds the WAL busy.
+        // The others make the majority, also while the WAL is busy.
         expect(rig.run([["SET", "{b}", "1"]], on: client), equals: "+OK\r\n")
-        expect(rig.run([["SET", "{b}", "2"]], on: client), equals: "")
+        expect(rig.run([["SET", "{b}", "2"]], on: client), equals: "+OK\r\n")
+        // This one exceeds the limit of unwritten bytes, so the next one waits.
+        let large = String(repeating: "x", count: 200 << 10)
+        expect(rig.run([["SET", "{b}large", large]], on: client), equals: "+OK\r\n")
+        expect(rig.run([["SET", "{b}", "9"]], on: client), equals: "")
         rig.advance(milliseconds: 250)
         expect(rig.leader(of: 1), equals: 0, "an election timeout has not passed")
         rig.advance(milliseconds: 100)
         let next = try require(rig.leader(of: 1))
         expect(next, differsFrom: 0)
         expect(rig.take(client).hasPrefix("-MOVED "), "it was not done")
-        expect(rig.run([["GET", "{b}"]], on: rig.connect(next)), equals: "$1\r\n1\r\n")
+        expect(rig.run([["GET", "{b}"]], on: rig.connect(next)), equals: "$1\r\n2\r\n")
         expect(rig.log(0).contains { $0.contains("the disk is stalled: to write ") })
         expect(rig.run([["INFO"]], on: client).contains("martlet_disk:hung\r\n"))
 

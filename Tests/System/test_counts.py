@@ -50,8 +50,6 @@ DISK_CALLS = {"periodic": {}, "sync": {"pwrite": 1, "fdatasync": 1, "write": 1}}
 # At most so many wake another thread, each of which may be a futex call.
 WAKES = {"periodic": 0, "sync": 1}
 CALL_SLACK = 0.1
-# libuv's spinning while another thread is just about to wake the loop: a matter of time.
-UNCOUNTED = {"sched_yield"}
 
 suite = Suite("counts")
 
@@ -192,7 +190,7 @@ def exceeded(what, found, allowed):
     """What is called more often than it may be."""
     return [f"{what}: {found[name]:.2f} of {name} a batch, {allowed.get(name, 0)} at most"
             for name in found
-            if name not in UNCOUNTED and found[name] > allowed.get(name, 0) + CALL_SLACK]
+            if found[name] > allowed.get(name, 0) + CALL_SLACK]
 
 
 def check(node, name, allocations, calls, disk_calls, wakes, large_copies=LARGE_COPIES):
