@@ -250,7 +250,8 @@ let package = Package(
                 "Primitives", "HTTP", "Settings", "EventLoop", "Runtime", "Topology", "Client",
                 "Bench", "Backup", "Commands", "DataCommands", "RDB", "RESP", "Admin",
                 "ControlPlane", "NodeProtocol", "Telemetry", "Sessions", "CommandLineSupport",
-                "CTestkitEntry", argumentParser, .product(name: "Logging", package: "swift-log"),
+                "Keyspace", "CTestkitEntry", argumentParser,
+                .product(name: "Logging", package: "swift-log"),
             ],
             swiftSettings: unoptimized),
         .executableTarget(

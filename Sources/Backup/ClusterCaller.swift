@@ -50,7 +50,7 @@ final class ClusterCaller: ShardSource {
     /// Whether keys are written only where they are absent.
     let keepsExisting: Bool
     /// The keys that were not written for that reason, or because they have expired.
-    private(set) var skipped = SkippedKeys()
+    private var skipped = SkippedKeys()
     /// As of the last ``clusterFacts()`` or failed write.
     private(set) var spreadRules = SpreadRules()
 
@@ -123,12 +123,14 @@ final class ClusterCaller: ShardSource {
 
     /// Like ``send(_:slot:orDone:about:)`` for a key of one snapshot record. It is sent with others, at the latest by
     /// ``waitForAll()``.
-    func write(_ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID)
-        throws(BackupFailure)
-    {
+    /// Either all keys have `terms`, or none.
+    func write(
+        _ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID, terms: RestoreTerms?
+    ) throws(BackupFailure) {
         let slot = slot(of: key, in: database)
-        let pipeline = pipeline(to: client.leaders?[slot] ?? access.addresses[0])
-        pipeline.append(record, of: key, in: database, slot: slot)
+        let pipeline = pipeline(
+            to: client.leaders?[slot] ?? access.addresses[0], hasTerms: terms != nil)
+        pipeline.append(record, of: key, in: database, slot: slot, terms: terms)
         if pipeline.payloadByteCount >= batchByteCount { try flushPipelines() }
     }
 
@@ -156,7 +158,7 @@ final class ClusterCaller: ShardSource {
         guard let result = reply.text.flatMap(RestoreResult.init) else {
             throw Self.unexpected(reply, to: "key \(quoted(key: words[2]))")
         }
-        if isCounted { skipped.count(reply) }
+        if isCounted { skipped.note(reply, to: words) }
         return result
     }
 
@@ -165,9 +167,10 @@ final class ClusterCaller: ShardSource {
         for pipeline in pipelines where pipeline.payloadByteCount > 0 { try flush(pipeline) }
     }
 
-    private func pipeline(to address: Address) -> WritePipeline {
+    private func pipeline(to address: Address, hasTerms: Bool) -> WritePipeline {
         for pipeline in pipelines where pipeline.address == address { return pipeline }
-        let pipeline = WritePipeline(to: address, options: keepsExisting ? words("NX 0") : [])
+        let pipeline = WritePipeline(
+            to: address, options: keepsExisting ? words("NX 0") : [], hasTerms: hasTerms)
         pipelines.append(pipeline)
         return pipeline
     }
@@ -178,8 +181,10 @@ final class ClusterCaller: ShardSource {
         poll()
         unansweredCount += batch.count
         unansweredByteCount += batch.payloadByteCount
-        var onReply: ((Reply) -> Void)?
-        if keepsExisting { onReply = { [self] in skipped.count($0) } }
+        var onReply: ((Int, Reply) -> Void)?
+        if keepsExisting {
+            onReply = { [self] index, reply in skipped.note(reply, to: batch.request(index).words) }
+        }
         client.send(
             pipeline: batch.bytes, count: batch.count, to: pipeline.address, onReply: onReply
         ) {
@@ -240,7 +245,7 @@ final class ClusterCaller: ShardSource {
                 attempt(words, slot: slot, number: number + 1, completion)
             case .success(.error(let error)): completion(error)
             case .success(let reply):
-                if keepsExisting { skipped.count(reply) }
+                if keepsExisting { skipped.note(reply, to: words) }
                 completion(nil)
             case .failure(let error): completion(error.description)
             }
@@ -250,6 +255,25 @@ final class ClusterCaller: ShardSource {
     func waitForAll() throws(BackupFailure) {
         try flushPipelines()
         try wait(untilUnanswered: 0)
+    }
+
+    /// Returns the keys that were skipped since the last call.
+    func takeSkipped() -> SkippedKeys { exchange(&skipped, with: SkippedKeys()) }
+
+    /// One node's reply; `nil` if there is none.
+    func ask(_ words: [[UInt8]], at address: Address) -> Reply? {
+        poll()
+        var (reply, isDone): (Reply?, Bool) = (nil, false)
+        let timer = LoopTimer(loop: loop)
+        defer { timer.close() }
+        let finish = { [loop] (answer: Reply?) in
+            if !isDone { (reply, isDone) = (answer, true) }
+            loop.stop()
+        }
+        timer.start(milliseconds: Int(Self.contactTime / .milliseconds(1))) { finish(nil) }
+        client.send(words, to: address) { finish(try? $0.get()) }
+        while !isDone { loop.run() }
+        return reply
     }
 
     private func wait(untilUnanswered count: Int) throws(BackupFailure) {

@@ -34,8 +34,12 @@ struct KeyRestorer {
     private(set) var selection: KeySelection
     let tooLarge: [BackupSummary.Key]
     let dropsTokens: Bool
+    /// `nil` unless existing keys are kept, in a cluster that takes ``RestoreTerms``.
+    let receipts: ReceiptBook?
     let report: (BackupProgress) -> Void
     private(set) var reportedByteCount = 0
+    /// Queues of database 0 that were restored before spread rules moved them.
+    private(set) var movedQueues: Set<[UInt8]> = []
 
     /// `enforcesQuota`: the backup's quota of database 0 applies meanwhile, which an error then mentions.
     mutating func run(
@@ -70,14 +74,17 @@ struct KeyRestorer {
     {
         var claimed: [(SnapshotPieces.Piece, DatabaseID)] = []
         var replaced: [String] = []
+        if let receipts, options.keptKeys.mergesQueues, !options.isSharded {
+            movedQueues = try receipts.movedQueues(in: input, selection, caller)
+        }
         for pass in Pass.all(claimingStreams: caller.keepsExisting && selection.hasShardedStreams) {
             _ = try BackupContents.read(input, extending: ttlExtension) {
                 piece, database throws(BackupFailure) in
                 guard pass.takes(piece) else { return }
                 guard pass == .streamNames else { return try write(piece, of: database) }
                 guard selection.contains(piece, in: database) else { return }
-                if try writer.claim(stream: piece, in: target(of: database)) {
-                    claimed.append((piece, target(of: database)))
+                if try writer.claim(stream: piece, in: options.target(of: database)) {
+                    claimed.append((piece, options.target(of: database)))
                 } else {
                     selection.remove(stream: piece, in: database)
                 }
@@ -96,15 +103,14 @@ struct KeyRestorer {
         throws(BackupFailure)
     {
         guard !options.isKeysOnly || selection.contains(piece, in: database),
-            !tooLarge.contains(BackupSummary.Key(database: database, name: piece.key))
+            !tooLarge.contains(BackupSummary.Key(database: database, name: piece.key)),
+            database != .whole(0) || !movedQueues.contains(piece.key)
         else { return }
-        try writer.write(piece, from: database, to: target(of: database), dropsTokens: dropsTokens)
+        try writer.write(
+            piece, from: database, to: options.target(of: database), dropsTokens: dropsTokens,
+            terms: receipts?.terms(for: piece, in: database, options.keptKeys.mode(for: piece)))
         guard writer.progress.byteCount - reportedByteCount >= Self.reportByteCount else { return }
         reportedByteCount = writer.progress.byteCount
         report(writer.progress)
-    }
-
-    private func target(of database: DatabaseID) -> DatabaseID {
-        options.isSharded && database == .whole(0) ? .sharded : database
     }
 }

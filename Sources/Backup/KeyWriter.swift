@@ -20,6 +20,7 @@ final class KeyWriter {
     private var large = SortedMap<DatabaseID, PartlySent>()
 
     private struct PartlySent {
+        var terms: RestoreTerms?
         var unsent: [UInt8] = []
         var sentByteCount = 0
         /// Names the staged parts if existing keys are kept. Whole values use 0.
@@ -36,16 +37,17 @@ final class KeyWriter {
     }
 
     /// `source` is the piece's database in the snapshot, if that is another one. `dropsTokens` omits locks and cache leases.
+    /// Only the `terms` of a key's first piece count.
     func write(
         _ piece: SnapshotPieces.Piece, from source: DatabaseID? = nil, to database: DatabaseID,
-        dropsTokens: Bool = false
+        dropsTokens: Bool = false, terms: RestoreTerms? = nil
     ) throws(BackupFailure) {
         guard let records = dropsTokens ? piece.recordsWithoutTokens : piece.records else { return }
         if piece.isFirst, piece.isLast {
-            return try write(records.span, of: piece.key.span, to: database)
+            return try write(records.span, of: piece.key.span, to: database, terms: terms)
         }
         let source = source ?? database
-        var value = piece.isFirst ? PartlySent() : large[source, default: PartlySent()]
+        var value = piece.isFirst ? PartlySent(terms: terms) : large[source, default: PartlySent()]
         // Each part has whole records.
         if !value.unsent.isEmpty, value.unsent.count + records.count > partByteCount {
             try send(&value, piece.key, isLast: false, to: database)
@@ -92,10 +94,13 @@ final class KeyWriter {
         }
     }
 
-    private func write(_ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID)
+    private func write(
+        _ record: Span<UInt8>, of key: Span<UInt8>, to database: DatabaseID,
+        terms: RestoreTerms? = nil
+    )
         throws(BackupFailure)
     {
-        try caller.write(record, of: key, to: database)
+        try caller.write(record, of: key, to: database, terms: terms)
         progress.keyCount += 1
         progress.byteCount += record.count
     }
@@ -113,6 +118,7 @@ final class KeyWriter {
             ]
         if isLast { words.append(Array("LAST".utf8)) }
         if caller.keepsExisting { words += Client.words("NX \(value.transfer)") }
+        words += value.terms?.arguments ?? []
         let slot = caller.slot(of: key.span, in: database)
         if caller.keepsExisting, isPart || !isLast {
             value.isSkipped =
@@ -133,12 +139,12 @@ final class KeyWriter {
 }
 
 /// A key's name for a terminal: in quotes, shortened, and with other bytes than printable ASCII as `\xNN`.
-func quoted(key: [UInt8]) -> String {
-    let letters = key.prefix(100).map { byte in
+package func quoted(key: [UInt8], limit: Int = 100) -> String {
+    let letters = key.prefix(limit).map { byte in
         guard !(0x20..<0x7F).contains(byte) else { return String(UnicodeScalar(byte)) }
         return (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
     }
-    return "'" + letters.joined() + (key.count > 100 ? "…'" : "'")
+    return "'" + letters.joined() + (key.count > limit ? "…'" : "'")
 }
 
 func keysText(_ count: Int) -> String { count == 1 ? "1 key" : "\(count) keys" }

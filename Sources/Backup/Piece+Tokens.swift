@@ -6,6 +6,13 @@ extension SnapshotPieces.Piece {
     private static let versionBit: UInt8 = 0x40
     private static let markBit: UInt8 = 0x20
 
+    /// Of a first piece: the low bytes of the log index at which the key last changed. Empty if the snapshot has none.
+    var version: ArraySlice<UInt8> {
+        guard records[1] & Self.versionBit != 0 else { return [] }
+        let offset = 6 + key.count + (records[1] & Self.deadlineBit != 0 ? 8 : 0)
+        return records[offset..<offset + 4]
+    }
+
     /// The records without any fencing token or cache lease; `nil` if the key holds nothing else.
     var recordsWithoutTokens: [UInt8]? {
         guard type != .lock else { return nil }

@@ -25,6 +25,10 @@ package enum Restorer {
         package var isSharded = false
         /// Whether TTLs are extended by the backup's age.
         package var extendsTTLs = false
+        /// Applies with ``ExistingKeys/keep``.
+        package var keptKeys = KeptKeyPlan()
+        /// Whether a backup that can't fit the cluster's memory is refused.
+        package var checksMemory = true
 
         package init(existing: ExistingKeys, selection: KeySelection) {
             self.existing = existing
@@ -33,6 +37,10 @@ package enum Restorer {
 
         /// Whether the cluster's parameters, users, scripts and functions stay as they are.
         package var isKeysOnly: Bool { existing == .keep || !selection.isEverything }
+
+        func target(of database: DatabaseID) -> DatabaseID {
+            isSharded && database == .whole(0) ? .sharded : database
+        }
     }
 
     /// What came of it.
@@ -44,7 +52,12 @@ package enum Restorer {
         /// How many keys the cluster has evicted meanwhile, by rules that the backup doesn't replace.
         package var evictedKeyCount: Int
         package var writtenKeyCount: Int
-        package var skipped: SkippedKeys
+        /// Includes the kept keys, but not the merged ones.
+        package var existingKeyCount: Int
+        /// Of those, how many have the backup's value or got it earlier.
+        package var unchangedKeyCount: Int
+        package var expiredKeyCount: Int
+        package var keptKeys: KeptKeys
         package var skippedLockCount: Int
 
         /// The backup's `min-replicas-to-write`, which a smaller cluster may never meet.
@@ -71,12 +84,27 @@ package enum Restorer {
         willBegin: (BackupSummary) -> Void, warn: (String) -> Void,
         report: @escaping (BackupProgress) -> Void
     ) throws(BackupFailure) -> Outcome {
-        var selection = options.selection
+        var (options, selection) = (options, options.selection)
         var (checked, refused) = try survey(input, &selection, options)
         let caller = try ClusterCaller(access, keepsExisting: options.existing == .keep)
         defer { caller.close() }
         let facts = try caller.clusterFacts()
+        if options.keptKeys.database == .whole(0),
+            let zero = DatabaseZero.kind(in: facts.parameters)
+        {
+            options.keptKeys.database = zero
+        }
+        try options.keptKeys.check(checked.rows, isSharded: options.isSharded)
         let (hadKeys, now) = try checkTarget(caller, facts, for: checked, selection, options)
+        let receipts = try takesTerms(caller, options) ? ReceiptBook(checked.header) : nil
+        // One amount for all shards, so that a sharded stream's partitions still expire together.
+        let ttlExtension =
+            options.extendsTTLs
+            ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
+        if options.checksMemory {
+            try MemoryCheck(caller, checked, options, selection, hasKeys: hadKeys)?
+                .run(input, extending: ttlExtension, now: now)
+        }
         willBegin(checked)
         // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
         let dropsTokens = caller.keepsExisting || hadKeys || facts.id == checked.header.clusterID
@@ -117,14 +145,21 @@ package enum Restorer {
         try suspension.begin()
         let before = try caller.evictedKeyCounts()
         let writer = KeyWriter(caller, writeByteLimit: facts.writeByteLimit)
-        // One amount for all shards, so that a sharded stream's partitions still expire together.
-        let ttlExtension =
-            options.extendsTTLs
-            ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
         var keys = KeyRestorer(
             caller: caller, writer: writer, options: options, selection: selection,
-            tooLarge: checked.tooLarge, dropsTokens: dropsTokens, report: report)
+            tooLarge: checked.tooLarge, dropsTokens: dropsTokens, receipts: receipts, report: report
+        )
         try keys.run(input, extending: ttlExtension, enforcesQuota: suspension.enforcesQuota)
+        let skipped = caller.takeSkipped()
+        let writtenCount = writer.progress.keyCount - skipped.count
+        let kept = try explaining(
+            "The missing keys are restored, but not all copies. Fix the cause, and run the same command again."
+        ) { () throws(BackupFailure) in
+            try KeptKeys(
+                skipped.existing, in: input, extending: ttlExtension, options, receipts, writer,
+                caller)
+        }
+        let unchangedCount = skipped.unchangedCount + keys.movedQueues.count
         let evicted = try caller.evictedKeyCounts().reduce(0) {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
@@ -137,9 +172,12 @@ package enum Restorer {
         return Outcome(
             summary: checked, refusedParameters: refused, users: users,
             evictedKeyCount: evicted,
-            writtenKeyCount: writer.progress.keyCount - caller.skipped.existingCount
-                - caller.skipped.expiredCount,
-            skipped: caller.skipped, skippedLockCount: dropsTokens ? checked.lockCount : 0)
+            writtenKeyCount: writtenCount,
+            existingKeyCount: unchangedCount + skipped.existing.count
+                - kept.keys.count(where: \.isMerged),
+            unchangedKeyCount: unchangedCount, expiredKeyCount: skipped.expiredCount,
+            keptKeys: kept,
+            skippedLockCount: dropsTokens ? checked.lockCount : 0)
     }
 
     /// Verifies the whole file, and applies the options to its summary. Also returns the parameters that they exclude.
@@ -215,21 +253,43 @@ package enum Restorer {
         return []
     }
 
-    /// Sends each shard a part that follows no other, which changes nothing.
     private static func checkConditionalWrites(_ caller: ClusterCaller, for subject: String)
         throws(BackupFailure)
     {
+        guard try !accepts("NX 0", caller) else { return }
+        throw needsUpgrade(subject, to: FeatureVersion.conditionalRestore)
+    }
+
+    /// Whether the writes get ``RestoreTerms``. Fails if the options need them, and the cluster is too old.
+    private static func takesTerms(_ caller: ClusterCaller, _ options: Options)
+        throws(BackupFailure) -> Bool
+    {
+        guard caller.keepsExisting else { return false }
+        if try accepts("NX 0 MODE KEEP 0", caller) { return true }
+        guard options.keptKeys.mergesQueues || options.keptKeys.copies else { return false }
+        throw needsUpgrade("merging or copying existing keys", to: FeatureVersion.queueRestore)
+    }
+
+    private static func needsUpgrade(_ subject: String, to version: UInt16) -> BackupFailure {
+        .unavailable(
+            "nothing was restored: \(subject) needs feature version \(version). Finish upgrading the cluster first"
+        )
+    }
+
+    /// Whether all shards know these options of `BACKUP.WRITE`. Each gets a part that follows no other, which changes nothing.
+    private static func accepts(_ options: String, _ caller: ClusterCaller) throws(BackupFailure)
+        -> Bool
+    {
+        var areKnown = true
         try caller.forEachShard { slot throws(BackupFailure) in
             let key = Array("{".utf8) + slot.shortestTag + Array("}".utf8)
             let reply = try caller.ask(
-                WritePipeline.beginning(for: .sharded) + [key] + words("1 x NX 0"), slot: slot)
-            if case .error(let error) = reply, error.hasPrefix("ERR syntax") {
-                throw .unavailable(
-                    "nothing was restored: \(subject) needs feature version \(FeatureVersion.conditionalRestore). Finish upgrading the cluster first"
-                )
-            }
+                WritePipeline.beginning(for: .sharded) + [key] + words("1 x \(options)"), slot: slot
+            )
+            if case .error(let error) = reply, error.hasPrefix("ERR syntax") { areKnown = false }
             return try caller.shardFacts(of: slot)
         }
+        return areKnown
     }
 
     /// Before any key: a cluster of a lower feature version refuses them.

@@ -1,4 +1,5 @@
 import Client
+import Keyspace
 import Primitives
 import RESP
 
@@ -33,12 +34,12 @@ final class WritePipeline {
     private var requests: [(offset: Int, slot: SlotID)] = []
     private(set) var payloadByteCount = 0
 
-    /// `options` end each request.
-    init(to address: Address, options: [[UInt8]]) {
+    /// `options` end each request, or are followed by its terms.
+    init(to address: Address, options: [[UInt8]], hasTerms: Bool) {
         self.address = address
         heads = DatabaseID.all.map { database in
             var head: [UInt8] = []
-            head.append(header: "*", Int64(6 + options.count))
+            head.append(header: "*", Int64(6 + options.count + (hasTerms ? 3 : 0)))
             for word in Self.beginning(for: database) { head.append(bulk: word.span) }
             return head
         }
@@ -50,13 +51,17 @@ final class WritePipeline {
         words("BACKUP.WRITE \(database.number.map(String.init) ?? "sharded")")
     }
 
-    func append(_ record: Span<UInt8>, of key: Span<UInt8>, in database: DatabaseID, slot: SlotID) {
+    func append(
+        _ record: Span<UInt8>, of key: Span<UInt8>, in database: DatabaseID, slot: SlotID,
+        terms: RestoreTerms?
+    ) {
         requests.append((writer.buffer.count, slot))
         writer.raw(heads[Int(database.rawValue)])
         writer.bulk(key)
         writer.bulk(offset)
         writer.bulk(record)
         writer.raw(tail)
+        for word in terms?.arguments ?? [] { writer.bulk(word) }
         payloadByteCount += key.count + record.count + Self.otherWordsByteCount
     }
 
@@ -68,4 +73,8 @@ final class WritePipeline {
         payloadByteCount = 0
         return batch
     }
+}
+
+extension RestoreTerms {
+    var arguments: [[UInt8]] { ["MODE", mode.rawValue, "\(receipt)"].map { Array($0.utf8) } }
 }

@@ -77,9 +77,9 @@ package final class ClusterClient {
     /// Sends `count` encoded requests to one node, under one time limit.
     ///
     /// `completion` is given the positions of those that got an error or no reply. They may have been executed.
-    /// `onReply` is given the other replies.
+    /// `onReply` is given the other replies, with their positions.
     package func send(
-        pipeline: [UInt8], count: Int, to address: Address, onReply: ((Reply) -> Void)? = nil,
+        pipeline: [UInt8], count: Int, to address: Address, onReply: ((Int, Reply) -> Void)? = nil,
         _ completion: @escaping ([Int]) -> Void
     ) {
         guard let connection = try? connection(to: address) else {
@@ -91,7 +91,7 @@ package final class ClusterClient {
         connection.send(pipeline: pipeline, count: count) { result in
             switch result {
             case .success(.error), .failure: failed.append(position)
-            case .success(let reply): onReply?(reply)
+            case .success(let reply): onReply?(position, reply)
             }
             position += 1
             guard position == count else { return }

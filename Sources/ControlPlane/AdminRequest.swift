@@ -14,4 +14,6 @@ package enum AdminRequest: Equatable, Sendable {
     case recover(without: [NodeID])
     /// Seeds that wait for `martlet cluster init` bootstrap their cluster.
     case bootstrap
+    /// An empty node joins the cluster of the node at this peer address.
+    case join(Address)
 }

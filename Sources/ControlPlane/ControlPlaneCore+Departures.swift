@@ -23,6 +23,7 @@ extension ControlPlaneCore {
     ) -> String? {
         switch request {
         case .bootstrap: bootstrap.requestBootstrap(now: now.boot)
+        case .join(let address): join(through: address, now: now, into: &effects)
         case .recover(let lost): recover(without: lost, now: now.boot, into: &effects)
         case .replace(let node, let successor):
             ask(

@@ -32,6 +32,17 @@ extension ControlPlaneCore {
         effects.append(.post(host, to: .loop(0)))
     }
 
+    /// Returns why this node can't join through `address` now.
+    mutating func join(
+        through address: Address, now: Moment, into effects: inout [ControlPlaneEffect]
+    ) -> String? {
+        var steps: [BootstrapEffect] = []
+        let objection = bootstrap.requestJoin(through: address, now: now.boot, into: &steps)
+        carryOut(steps, now: now, into: &effects)
+        if objection == nil { gossip.add(seeds: [address], now: now.boot) }
+        return objection
+    }
+
     /// Says ``bootstrapWarning`` once in the log.
     mutating func warnOfBootstrap(into effects: inout [ControlPlaneEffect]) {
         guard !hasWarnedOfBootstrap, let warning = bootstrapWarning else { return }
@@ -139,6 +150,7 @@ extension ControlPlaneCore {
             case .alive, .slow, .suspect: false
             }
         }
+        bootstrap.watch(absent: absent.compactMap { metadata.nodes[$0]?.peer })
         if peers.update(absent: absent) { post(toEachLoop: .absentNodes(absent), into: &effects) }
     }
 

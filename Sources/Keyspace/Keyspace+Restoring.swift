@@ -56,20 +56,29 @@ extension Keyspace {
     /// touches `key`. Locks and cache leases are not restored: a later holder may have come and gone, and their
     /// tokens must not become valid again.
     ///
+    /// With `terms`, the value may instead be merged with an existing list or stream, at most once.
+    ///
     /// - Returns: `nil` if the earlier parts are missing.
     package mutating func restoreIfAbsent(
         _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, in slot: SlotID,
-        transfer: Int64,
-        now: Int64, featureVersion: UInt16
+        transfer: Int64, terms: RestoreTerms? = nil, now: Int64, featureVersion: UInt16
     ) throws(DecodingFailure) -> RestoreResult? {
         let stagingKey = StagingKey.name(in: slot, transfer: transfer)
         var staged = locate(stagingKey.span, now: now)
-        var place = locate(key, now: now)
+        let place = locate(key, now: now)
+        let mode = terms?.mode ?? .keep
+        let receipt = terms.flatMap { $0.receipt == 0 ? nil : RestoreReceipt($0.receipt, in: slot) }
+        if receipt?.prevents(mode, isKeyPresent: place.isPresent, in: self, now: now) == true {
+            if remove(&staged) { dropPartlyRestored() }
+            if mode.merges { receipt?.write(mode, in: &self, now: now) }
+            return .unchanged
+        }
         let isLeased = mark(at: place).map { $0.token != 0 && $0.leaseEnd > now } ?? false
-        let stream =
-            place.type == .sharding && offset == 0 && isLast
-            ? StreamSharding(bytes(at: place)) : nil
-        if stream == nil, place.isPresent || isLeased {
+        // Staging a large value only to compare it would need its memory twice.
+        let isCompared =
+            offset == 0 && isLast && (place.type == .sharding || terms != nil && place.isPresent)
+        let mayMerge = mode.merges && (place.type == .list || place.type == .stream)
+        if place.isPresent || isLeased, !isCompared, !mayMerge {
             if remove(&staged) { dropPartlyRestored() }
             return .exists
         }
@@ -83,21 +92,53 @@ extension Keyspace {
         case .last(let value): entry = try finish(value, of: key, byteCount: offset + records.count)
         }
         remove(&staged)
-        if let stream {
-            defer { bury(entry) }
-            guard entry.type == .sharding else { return .exists }
-            return StreamSharding(entry.value)?.incarnation == stream.incarnation
-                ? .sameStream : .exists
+        let result = admit(entry, as: key, mode, now: now, featureVersion: featureVersion)
+        if [.written, .unchanged, .merged, .mergedIntoQueue].contains(result) {
+            receipt?.write(mode, in: &self, now: now)
         }
-        guard entry.end > now, entry.type != .lock else {
-            bury(entry)
-            return .expired
+        return result
+    }
+
+    /// Gives a key the complete value `entry`, merges the two, or frees `entry`.
+    private mutating func admit(
+        _ entry: Entry, as key: Span<UInt8>, _ mode: RestoreTerms.Mode, now: Int64,
+        featureVersion: UInt16
+    ) -> RestoreResult {
+        var place = locate(key, now: now)
+        let isExpired = entry.end <= now || entry.type == .lock
+        if !place.isPresent, !isExpired {
+            if let mark = entry.mark { entry.mark = CacheMark(staleTime: mark.staleTime) }
+            if mode == .copy, entry.type == .stream, entry.stream.isCapturing {
+                (entry.stream.parts.value.capture, entry.stream.parts.value.inbox) = (nil, nil)
+            }
+            put(entry, at: &place)
+            return .written
         }
-        if let mark = entry.mark { entry.mark = CacheMark(staleTime: mark.staleTime) }
-        place = locate(key, now: now)
-        precondition(!place.isPresent, "a conditional restore would overwrite a key")
-        put(entry, at: &place)
-        return .written
+        let result = place.isPresent ? Self.compare(entry, with: presentEntry(place)) : .expired
+        if result == .exists, mode.merges, place.type == entry.type, !isExpired {
+            if entry.type == .list {
+                return merge(list: entry, atLeft: mode == .mergeLeft, into: key, at: &place)
+            }
+            if entry.type == .stream {
+                return merge(stream: entry, at: &place, featureVersion: featureVersion)
+            }
+        }
+        bury(entry)
+        return mode.merges && isExpired ? .expired : result
+    }
+
+    /// Compares values, not deadlines, which a restore may have extended.
+    private static func compare(_ old: Entry, with live: Entry) -> RestoreResult {
+        guard old.type == live.type else { return .exists }
+        if old.type == .sharding {
+            let incarnation = StreamSharding(live.value)?.incarnation
+            return StreamSharding(old.value)?.incarnation == incarnation ? .sameStream : .exists
+        }
+        // The sizes come first, because the live value may be far larger.
+        let (oldSize, liveSize) = (old.size, live.size)
+        guard oldSize.elementCount == liveSize.elementCount, oldSize.byteCount == liveSize.byteCount
+        else { return .exists }
+        return old.stateHash(from: 0) == live.stateHash(from: 0) ? .unchanged : .exists
     }
 
     private enum TakenPart {

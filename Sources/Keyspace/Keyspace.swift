@@ -346,7 +346,14 @@ package struct Keyspace: ~Copyable {
         countIfKept(entry, by: difference)
         if entry.type == .sharding { shardedStreamCount += difference }
         if entry.type != .string, difference > 0 { noteIfLongQueue(entry) }
-        if PartitionKey.isOne(entry.key) { partitionCount += difference }
+        if PartitionKey.isOne(entry.key) { countHidden(entry, by: difference) }
+    }
+
+    @inline(never)
+    private mutating func countHidden(_ entry: Entry, by difference: Int) {
+        partitionCount += difference
+        // A ``RestoreReceipt`` always has a TTL, which clients must not see counted.
+        if entry.type == .once { timedCount &-= difference }
     }
 
     @inline(__always)

@@ -7,4 +7,17 @@ package enum RestoreResult: String, Sendable {
     case sameStream = "SAME"
     /// The value has expired, or is a lock or a cache lease.
     case expired = "EXPIRED"
+
+    // These need ``RestoreTerms``.
+
+    /// The key has the same value, or a receipt shows that this version of it was restored before.
+    case unchanged = "UNCHANGED"
+    /// The old entries are now in front of those of the existing list or stream.
+    case merged = "MERGED"
+    /// The same, and a consumer group became a work queue, because it had read past them.
+    case mergedIntoQueue = "QUEUED"
+    /// The existing list or stream continues the old one, or reuses its IDs.
+    case overlaps = "OVERLAP"
+    /// The settings or consumers of the two streams can't be combined.
+    case conflicts = "CONFLICT"
 }

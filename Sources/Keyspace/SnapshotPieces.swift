@@ -12,6 +12,18 @@ package struct SnapshotPieces: Sendable {
         package let records: [UInt8]
         package let isFirst: Bool
         package let isLast: Bool
+
+        /// The same records for a key of another name.
+        package func renamed(to name: [UInt8]) -> Piece {
+            var renamed = records
+            if isFirst {
+                // The record's kind and the type precede the name.
+                var head = Array(records[..<2])
+                head.append(counted: name.span)
+                renamed = head + records[(6 + key.count)...]
+            }
+            return Piece(key: name, type: type, records: renamed, isFirst: isFirst, isLast: isLast)
+        }
     }
 
     /// A large value whose end has not come.

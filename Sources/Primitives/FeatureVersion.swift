@@ -161,6 +161,8 @@ package enum FeatureVersion {
     package static let shutdown: UInt16 = 16
     /// All nodes refuse the commands that one of them disables with `rename-command`.
     package static let disabledCommands: UInt16 = 16
+    /// `BACKUP.WRITE … MODE` leaves receipts, and merges lists and streams.
+    package static let queueRestore: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -33,6 +33,7 @@ extension Bootstrap {
     /// Whether nobody has said yet if the node shall be a cluster of its own or belong to one.
     var isUndecided: Bool {
         identity.phase == .fresh && settings.cluster.seeds.isEmpty && !settings.bootstrapsAlone
+            && contacts.isEmpty
     }
 
     static let undecided = Obstacle(
@@ -53,7 +54,40 @@ extension Bootstrap {
             "this node has no data, and \(cause)",
             remedy:
                 "For a new cluster, run martlet cluster init. If the cluster already exists, check that the data volume is "
-                + "mounted, or list its other nodes in cluster.seeds and restart this node.")
+                + "mounted, or join it with martlet cluster join HOST.")
+    }
+
+    /// Why this node can't join through `address`, which has sent `answer`.
+    func objection(toJoining address: Address, _ answer: BootstrapMessage.Answer?) -> String? {
+        guard let answer else {
+            return
+                "no answer from \(address). Check that it is the peer port (listen.peer) of a running node, that "
+                + "UDP reaches it, and that both nodes have the same cluster.secret"
+        }
+        let direction = "Run the command on the new node, and name the node that has the data"
+        guard answer.sender != node else { return "\(address) is this node. \(direction)" }
+        guard let cluster = answer.clusterID else {
+            return "\(address) belongs to no cluster. \(direction)"
+        }
+        guard answer.name == settings.cluster.name else {
+            return
+                "\(address) has cluster.name \"\(answer.name)\", and this node \"\(settings.cluster.name)\""
+        }
+        let manual = "with cluster.bootstrap = \"manual\""
+        if let own = membership?.clusterID, own != cluster {
+            return
+                "this node has its own cluster, \(own), and \(address) has \(cluster). Clusters can't be merged. If "
+                + "you need none of this node's data, stop it, empty \(settings.dataDirectory) and start it \(manual)"
+        }
+        if membership == nil,
+            identity.phase != .fresh || clustersHeard.contains(where: { $0 != cluster })
+        {
+            return "this node is about to enter another cluster than that of \(address)"
+        }
+        guard answer.mayBootstrapAlone || mayBootstrapAlone else { return nil }
+        return
+            "\(answer.mayBootstrapAlone ? "\(address)" : "this node") would bootstrap an empty cluster if it ever "
+            + "started without its data. Restart it \(manual)"
     }
 
     func problem(now: Instant) -> (key: UInt8, text: String)? {

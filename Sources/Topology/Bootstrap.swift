@@ -48,6 +48,9 @@ package struct Bootstrap: Sendable {
     /// Digest of the set that an operator has approved. It lapses when a seed is emptied or this process ends.
     private var approvedDigest: UInt64?
     private(set) var existingCluster = ExistingClusterProbe()
+    private var joinProbe = JoinProbe()
+    /// Where the cluster's unreachable members were. See ``watch(absent:)``.
+    private var absentPeers: [Address] = []
     private var generator: SeededGenerator
     private var nextAskAt: Instant
     let startedAt: Instant
@@ -177,6 +180,7 @@ package struct Bootstrap: Sendable {
                 .send(.answer(answer(question, metadata: metadata, now: now)), to: source))
         case .answer(let answer):
             existingCluster.take(answer, from: source, now: now)
+            joinProbe.take(answer, now: now)
             take(answer, now: now)
             advance(now: now, into: &effects)
         }
@@ -195,6 +199,38 @@ package struct Bootstrap: Sendable {
         if isProbing { return Self.probing.text }
         approvedDigest = set.digest
         return nil
+    }
+
+    /// Makes an empty node join the cluster of the node at `address`. Repeat the request until that node has answered.
+    ///
+    /// - Returns: Why the request is refused; `nil` if the node is joining that cluster, or is a member of it.
+    package mutating func requestJoin(
+        through address: Address, now: Instant, into effects: inout [BootstrapEffect]
+    ) -> String? {
+        let question = BootstrapMessage.Question(
+            nonce: joinProbe.ask(address, using: &generator), sender: node,
+            name: settings.cluster.name, joining: nil, addresses: settings.addresses)
+        effects.append(.send(.question(question), to: address))
+        let answer = joinProbe.answer(within: settings.freshMilliseconds, of: now)
+        if let objection = objection(toJoining: address, answer) { return objection }
+        if membership == nil, !contacts.contains(where: { $0.address == address }) {
+            contacts.append(Contact(address: address, answer: answer, answeredAt: now))
+        }
+        return nil
+    }
+
+    /// Has a member without seeds query these addresses. A node that has lost its data there then learns of its cluster.
+    package mutating func watch(absent addresses: [Address]) {
+        if settings.cluster.seeds.isEmpty { absentPeers = addresses }
+    }
+
+    /// Whether this node would bootstrap a cluster of its own if it started without its data and met no other member.
+    var mayBootstrapAlone: Bool {
+        guard !settings.cluster.isBootstrapManual else { return false }
+        guard !settings.cluster.seeds.isEmpty else { return settings.bootstrapsAlone }
+        return settings.cluster.seeds.allSatisfy { seed in
+            contacts.contains { $0.address == seed && $0.answer?.sender == node }
+        }
     }
 
     /// Notes that the process has run for another minute.
@@ -238,6 +274,12 @@ package struct Bootstrap: Sendable {
                 nonce: nonce, sender: node, name: settings.cluster.name, joining: joining,
                 addresses: settings.addresses)
             effects.append(.send(.question(question), to: contacts[index].address))
+        }
+        for address in absentPeers where !contacts.contains(where: { $0.address == address }) {
+            let question = BootstrapMessage.Question(
+                nonce: generator.next(), sender: node, name: settings.cluster.name, joining: nil,
+                addresses: settings.addresses)
+            effects.append(.send(.question(question), to: address))
         }
     }
 
@@ -294,6 +336,7 @@ package struct Bootstrap: Sendable {
             answer.clusterID = membership.clusterID
             answer.initialMembers = membership.initialMembers
             answer.hasGrown = hasGrown(membership, metadata)
+            answer.mayBootstrapAlone = mayBootstrapAlone
             answer.replica = metadata.nodes[question.sender]?.metadataReplica
         }
         return answer
@@ -382,7 +425,8 @@ package struct Bootstrap: Sendable {
             return visibleSet(now: now).flatMap { isSeenByAll($0) ? $0 : nil }
         }
         let alone = BootstrapSet.Seed(address: settings.addresses.peer, node: node)
-        return settings.bootstrapsAlone
+        // A contact comes from `martlet cluster join`.
+        return settings.bootstrapsAlone && contacts.isEmpty
             ? BootstrapSet(name: settings.cluster.name, seeds: [alone]) : nil
     }
 

@@ -42,6 +42,8 @@ package enum BootstrapMessage: Equatable, Sendable {
         package var initialMembers: [Member]
         /// Whether any other node has joined them. Older versions don't tell.
         package var hasGrown = false
+        /// Whether this member would bootstrap a cluster of its own without its data. Older versions don't tell.
+        package var mayBootstrapAlone = false
         /// The asker's replica of group 0, once the asker is registered.
         package var replica: ReplicaID?
         /// What database 0 of the plain listener would be in a cluster that the sender bootstraps.
@@ -90,7 +92,8 @@ package enum BootstrapMessage: Equatable, Sendable {
             // A member sees no set, and older versions take nothing from its answer in this place.
             let growth: UInt64 = answer.hasGrown ? 1 : 0
             bytes.append(littleEndian: answer.clusterID == nil ? answer.seen ?? 0 : growth)
-            bytes.append(littleEndian: answer.promise ?? 0)
+            // Nor does it have a promise.
+            bytes.append(littleEndian: answer.mayBootstrapAlone ? 1 : answer.promise ?? 0)
             bytes.append(littleEndian: answer.clusterID?.rawValue ?? 0)
             Configuration(voters: answer.initialMembers).encode(into: &bytes)
             bytes.append(littleEndian: answer.replica?.rawValue ?? 0)
@@ -121,7 +124,7 @@ package enum BootstrapMessage: Equatable, Sendable {
                     addresses: try AdvertisedAddresses(reading: &reader)))
         case .answer:
             let seenOrGrowth = try reader.readOptional("seen set")
-            let promise = try reader.readOptional("promise")
+            let promiseOrFlag = try reader.readOptional("promise")
             let clusterID = try reader.readOptional("cluster").map { ClusterID($0) }
             let initialMembers = try Configuration(reading: &reader).voters
             let replica = try reader.readOptional("replica").map { ReplicaID($0) }
@@ -131,9 +134,11 @@ package enum BootstrapMessage: Equatable, Sendable {
             }
             var answer = Answer(
                 nonce: nonce, sender: NodeID(sender), name: name,
-                seen: clusterID == nil ? seenOrGrowth : nil, promise: promise,
+                seen: clusterID == nil ? seenOrGrowth : nil,
+                promise: clusterID == nil ? promiseOrFlag : nil,
                 clusterID: clusterID, initialMembers: initialMembers, replica: replica,
                 plainDatabaseZero: zero)
+            answer.mayBootstrapAlone = clusterID != nil && promiseOrFlag != nil
             answer.hasGrown = clusterID != nil && seenOrGrowth != nil
             self = .answer(answer)
         }

@@ -40,8 +40,9 @@ struct ExistingClusterProbe: Sendable {
         return Obstacle(
             "this node has no data, but \(found.address) lists it as a seed of existing cluster \(found.cluster)",
             remedy:
-                "Check that the data volume is mounted. If the data is lost, add \(found.address) to cluster.seeds "
-                + "and restart this node. To bootstrap a new cluster instead, stop the old nodes and run martlet cluster init."
+                "Check that the data volume is mounted. If the data is lost, run martlet cluster join \(found.address), "
+                + "or add \(found.address) to cluster.seeds and restart this node. To bootstrap a new cluster instead, stop "
+                + "the old nodes and run martlet cluster init."
         )
     }
 }

@@ -173,7 +173,7 @@ struct RestoreCommand: ParsableCommand {
             disconnected until the restore finishes. After an interruption, rerun with --replace.
 
             With --keep-existing, clients may keep writing. That option, --db and --match restore keys only: \
-            no parameters, users, scripts or functions.
+            no parameters, users, scripts or functions. The options for existing keys imply --keep-existing.
 
             A pipe is copied to TMPDIR, because the whole backup is verified before anything is written.
             """)
@@ -194,8 +194,13 @@ struct RestoreCommand: ParsableCommand {
             """)
     var replace = false
 
-    @Flag(help: "Restore only the keys that the cluster lacks. Locks are not restored.")
+    @Flag(
+        help:
+            "Restore only the keys that the cluster lacks, and name the others. Locks are not restored."
+    )
     var keepExisting = false
+
+    @OptionGroup(title: "Existing keys") var kept: KeptKeyOptions
 
     @Option(
         help: ArgumentHelp(
@@ -221,6 +226,11 @@ struct RestoreCommand: ParsableCommand {
 
     @Flag(help: "Restore database 0 into the sharded keyspace.")
     var sharded = false
+
+    @Flag(help: "Start even if the keys can't all fit in the cluster's memory.")
+    var skipMemoryCheck = false
+
+    private var keepsExisting: Bool { keepExisting || kept.isGiven }
 
     func run() throws {
         guard file != "-" || isatty(STDIN_FILENO) == 0 else {
@@ -256,7 +266,12 @@ struct RestoreCommand: ParsableCommand {
                     + "refuse writes until you lower it with CONFIG SET")
         }
         tell(of: outcome.users)
-        if keepExisting { tellOfSkippedKeys(outcome) }
+        let report = KeptKeysReport(
+            outcome: outcome, plan: choices.keptKeys, listsAll: kept.listKept)
+        if keepsExisting {
+            report.print()
+            tellOfSkippedKeys(outcome)
+        }
         if outcome.skippedLockCount > 0 {
             Console.print(
                 "skipped \(counted(outcome.skippedLockCount, "lock")): old fencing tokens must stay invalid"
@@ -265,7 +280,7 @@ struct RestoreCommand: ParsableCommand {
         if choices.isKeysOnly {
             Console.print("parameters, users, scripts and functions were left unchanged")
         }
-        guard outcome.evictedKeyCount == 0 || keepExisting else {
+        guard outcome.evictedKeyCount == 0 || keepsExisting else {
             throw CommandFailure(
                 .badData,
                 "the cluster has evicted \(outcome.evictedKeyCount) keys meanwhile, by its own policy. Give it more memory, "
@@ -280,28 +295,30 @@ struct RestoreCommand: ParsableCommand {
                 .unavailable,
                 "the keys are restored, but \(outcome.users.refused.count) users are not")
         }
+        guard report.failedCount == 0 else {
+            throw CommandFailure(
+                .badData,
+                "the old versions of \(counted(report.failedCount, "key")) were neither merged nor copied. All other keys are restored"
+                    + (choices.keptKeys.copies ? "" : ": --kept-prefix or --kept-db copies these"))
+        }
         Console.print("restore complete")
     }
 
     private func databases() throws -> [DatabaseID] {
-        try db.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map { word in
-            if word.lowercased() == "sharded" { return .sharded }
-            guard let number = Int(word), 0..<DatabaseID.wholeCount ~= number else {
-                throw CommandFailure(
-                    .usage,
-                    "--db \(String(word).escapedForTerminal): expected a number from 0 to 15, or 'sharded'"
-                )
-            }
-            return .whole(number)
+        try db.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map {
+            try DatabaseID(argument: String($0), of: "--db")
         }
     }
 
     private func choices(_ selection: KeySelection) throws -> Restorer.Options {
-        guard !replace || !keepExisting else {
-            throw CommandFailure(.usage, "--replace and --keep-existing exclude each other")
+        guard !replace || !keepsExisting else {
+            throw CommandFailure(
+                .usage,
+                "--replace and \(keepExisting ? "--keep-existing" : "the options for existing keys") exclude each other"
+            )
         }
         var choices = Restorer.Options(
-            existing: replace ? .replace : keepExisting ? .keep : .refuse, selection: selection)
+            existing: replace ? .replace : keepsExisting ? .keep : .refuse, selection: selection)
         guard !replaceUsers || !choices.isKeysOnly else {
             throw CommandFailure(
                 .usage,
@@ -311,16 +328,15 @@ struct RestoreCommand: ParsableCommand {
         choices.replacesUsers = replaceUsers
         choices.isSharded = sharded
         choices.extendsTTLs = extendTtls
+        choices.keptKeys = try kept.plan()
+        choices.checksMemory = !skipMemoryCheck
         return choices
     }
 
     private func tellOfSkippedKeys(_ outcome: Restorer.Outcome) {
-        Console.print(
-            "restored \(counted(outcome.writtenKeyCount, "key")), kept \(counted(outcome.skipped.existingCount, "existing key"))"
-        )
-        if outcome.skipped.expiredCount > 0 {
+        if outcome.expiredKeyCount > 0 {
             Console.print(
-                "skipped \(counted(outcome.skipped.expiredCount, "expired key"))"
+                "skipped \(counted(outcome.expiredKeyCount, "expired key"))"
                     + (extendTtls ? "" : ": see --extend-ttls"))
         }
         if outcome.evictedKeyCount > 0 {

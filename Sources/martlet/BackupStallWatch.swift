@@ -89,7 +89,7 @@ final class BackupStallWatch: @unchecked Sendable {
         for address in client.addresses {
             openCount += 1
             // Only a pipeline to one node has a time limit.
-            client.send(pipeline: request, count: 1, to: address) { reply in
+            client.send(pipeline: request, count: 1, to: address) { _, reply in
                 if let fault = Self.fault(in: reply.text ?? "") {
                     faults.append("the disk of \(address) \(fault)")
                 }

@@ -89,6 +89,17 @@ package struct RecoveryRequest: Codable, Sendable {
     }
 }
 
+/// What `POST /join` takes.
+package struct JoinRequest: Codable, Sendable {
+    /// The peer address of a member, as `host:port`.
+    package var peer: String
+
+    package init(peer: String) { self.peer = peer }
+
+    /// `nil` when the address is malformed.
+    package var adminRequest: AdminRequest? { Address(peer).map { .join($0) } }
+}
+
 /// The answer to every refused request, and to each `POST`.
 package struct AdminOutcome: Codable, Sendable {
     /// Why the request is refused; absent when it was sent on.
@@ -111,7 +122,7 @@ package struct AdminRoutes: Sendable {
     private static let methods = [
         "livez": reading, "readyz": reading, "metrics": reading, "topology": reading,
         "departures": ["POST"], "removals": ["POST"], "recoveries": ["POST"], "history": reading,
-        "bootstrap": ["POST"], "prefixes": reading + ["POST"],
+        "bootstrap": ["POST"], "join": ["POST"], "prefixes": reading + ["POST"],
         // The console.
         "": reading, "inventory": reading,
     ]
@@ -170,6 +181,11 @@ package struct AdminRoutes: Sendable {
                 return try await change(
                     request, [String: String].self, { $0.isEmpty ? .bootstrap : nil },
                     expected: "{}")
+            case "join":
+                try names.check(request)
+                return try await change(
+                    request, JoinRequest.self, \.adminRequest, expected: "{\"peer\": \"HOST:PORT\"}"
+                )
             case "removals":
                 try names.check(request)
                 return try await change(

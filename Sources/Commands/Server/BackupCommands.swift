@@ -26,7 +26,7 @@ package enum BackupCommands {
             flags: [.admin, .noScript, .noMulti], featureVersion: FeatureVersion.backupRecords,
             does: .server(.long), body: .session(.backupRecord)),
         Command(
-            "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer]",
+            "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer] [MODE mode receipt:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
@@ -48,6 +48,22 @@ package enum BackupCommands {
         return .whole(Int(number))
     }
 
+    /// A small element takes a few bytes of records, and as long to insert as 128 bytes take to copy.
+    private static let mergeWorkOfByte = 8
+
+    /// Parses `MODE mode receipt`, if the request goes on at `index`.
+    private static func terms(
+        in request: borrowing Request, at index: Int, _ context: borrowing ExecutionContext
+    ) throws(CommandError) -> RestoreTerms? {
+        guard request.count > index else { return nil }
+        guard context.featureVersion >= FeatureVersion.queueRestore, request.count == index + 3,
+            request[index].equalsIgnoringCase("mode"),
+            let mode = RestoreTerms.Mode(
+                rawValue: String(decoding: request.copy(index + 1), as: UTF8.self).uppercased())
+        else { throw .syntax }
+        return RestoreTerms(mode: mode, receipt: try request[index + 2].integerArgument())
+    }
+
     static let write: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         guard try database(request[1]) == context.database else {
             throw CommandError("ERR the key is for another database")
@@ -60,15 +76,23 @@ package enum BackupCommands {
         }
         let isLast = request.count > 5 && request[5].equalsIgnoringCase("last")
         let next = isLast ? 6 : 5
+        let terms = try terms(in: request, at: next + 2, context)
         var transfer: Int64?
         if request.count > next {
             guard context.featureVersion >= FeatureVersion.conditionalRestore,
-                request.count == next + 2,
+                request.count == next + 2 || terms != nil,
                 request[next].equalsIgnoringCase("nx")
             else { throw .syntax }
             transfer = try request[next + 1].integerArgument()
         }
         var place = context.locate(request[2], in: keyspace)
+        if isLast, terms?.mode.merges == true, place.type == .list || place.type == .stream {
+            let work =
+                (offset + request[4].count) * mergeWorkOfByte
+                + (place.type == .stream ? keyspace.copiedByteCount(at: place) : 0)
+            try context.willWork(work)
+            context.report.work += work
+        }
         context.report.work += request[4].count
         let records = [UInt8](copying: request[4])
         var result: RestoreResult?
@@ -77,7 +101,7 @@ package enum BackupCommands {
                 result = try keyspace.restoreIfAbsent(
                     records, from: offset, isLast: isLast, of: request[2],
                     in: context.slot ?? SlotID(key: request[2]), transfer: transfer,
-                    now: place.now, featureVersion: context.featureVersion)
+                    terms: terms, now: place.now, featureVersion: context.featureVersion)
                 place = context.locate(request[2], in: keyspace)
             } else if try keyspace.restore(
                 records, from: offset, isLast: isLast, of: request[2], at: &place,

@@ -162,6 +162,11 @@ package struct Stream: ~Copyable {
         mayHaveLooseParts = true
     }
 
+    /// What this stream would keep of another one's entry.
+    mutating func payload(copying entry: borrowing StreamEntry) -> PackedBytes {
+        names.payload(copying: entry)
+    }
+
     mutating func truncateNames(to byteCount: Int) { names.truncate(to: byteCount) }
 
     // MARK: Groups, in the order of their names

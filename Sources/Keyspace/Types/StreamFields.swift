@@ -72,7 +72,7 @@ extension StreamFields {
 package struct StreamEntry: ~Escapable {
     package let fieldCount: Int
     /// The only group that the entry is for; empty if it is for all.
-    private let addressee: Span<UInt8>
+    fileprivate let addressee: Span<UInt8>
     private let names: Span<UInt8>
     private let values: Span<UInt8>
 
@@ -166,6 +166,13 @@ struct StreamNames {
         addressed.append(shortCounted: group)
         addressed.append(payload.span)
         return addressed
+    }
+
+    /// The same for an entry of another stream.
+    mutating func payload(copying entry: borrowing StreamEntry) -> PackedBytes {
+        var fields = StreamFields()
+        entry.forEachField { fields.append($0, $1) }
+        return payload(of: fields, for: entry.addressee)
     }
 
     /// The same for all groups.

@@ -91,6 +91,13 @@ struct AdminClient: Sendable {
         try await post([String: String](), to: "/bootstrap")
     }
 
+    /// Has the node join a cluster.
+    ///
+    /// - Throws: ``CommandFailure`` with the reason when it is refused.
+    func request(_ join: JoinRequest) async throws {
+        try await post(join, to: "/join")
+    }
+
     /// Starts an observation of key prefixes.
     ///
     /// - Throws: ``CommandFailure`` with the reason when it is refused.

@@ -9,7 +9,8 @@ struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Inspect a running cluster and manage its membership.",
         subcommands: [
-            ClusterInitCommand.self, ClusterStatusCommand.self, ClusterPrefixesCommand.self,
+            ClusterInitCommand.self, ClusterJoinCommand.self, ClusterStatusCommand.self,
+            ClusterPrefixesCommand.self,
             ClusterRemoveCommand.self,
             ClusterReplaceCommand.self,
             ClusterForgetCommand.self,

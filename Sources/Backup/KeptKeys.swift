@@ -1,0 +1,79 @@
+package import Keyspace
+import Primitives
+
+/// The keys that existed with another value than the backup's, and what became of their old versions.
+package struct KeptKeys: Sendable {
+    package struct Key: Sendable {
+        package let key: BackupSummary.Key
+        package let type: ValueType
+        package let result: RestoreResult
+        package fileprivate(set) var copy: Copy?
+
+        package var isMerged: Bool { result == .merged || result == .mergedIntoQueue }
+        package var isQueue: Bool { type == .list || type == .stream || type == .sharding }
+    }
+
+    package enum Copy: Equatable, Sendable {
+        case written(BackupSummary.Key)
+        /// Another value has the copy's name.
+        case taken(BackupSummary.Key)
+        /// A sharded stream's partitions depend on its name.
+        case unsupported
+    }
+
+    /// Queues come first. Hidden keys, such as partitions and search indexes, are omitted.
+    package private(set) var keys: [Key] = []
+
+    init() {}
+
+    /// Reads the backup again for the types of the `existing` keys, and copies their old versions if the plan says so.
+    init(
+        _ existing: [BackupSummary.Key: RestoreResult], in input: BackupInput,
+        extending ttlExtension: TTLExtension?, _ options: Restorer.Options,
+        _ receipts: ReceiptBook?,
+        _ writer: KeyWriter, _ caller: ClusterCaller
+    ) throws(BackupFailure) {
+        guard !existing.isEmpty else { return }
+        let plan = options.keptKeys
+        var copyNames: Set<BackupSummary.Key> = []
+        // For each database, whether the large value whose pieces come is copied.
+        var isCopying: [DatabaseID: Bool] = [:]
+        _ = try BackupContents.read(input, extending: ttlExtension) {
+            piece, source throws(BackupFailure) in
+            let key = BackupSummary.Key(database: options.target(of: source), name: piece.key)
+            guard let result = existing[key], !PartitionKey.isOne(piece.key.span) else { return }
+            let copy = plan.copy(of: key)
+            var copies = isCopying[source] == true
+            if piece.isFirst {
+                var kept = Key(key: key, type: piece.type, result: result)
+                if plan.copies, !kept.isMerged {
+                    kept.copy =
+                        piece.type == .sharding
+                        ? .unsupported
+                        : copyNames.insert(copy).inserted ? .written(copy) : .taken(copy)
+                }
+                keys.append(kept)
+                copies = kept.copy == .written(copy)
+                if !piece.isLast { isCopying[source] = copies }
+            }
+            guard copies else { return }
+            let renamed = piece.renamed(to: copy.name)
+            try writer.write(
+                renamed, from: source, to: copy.database, dropsTokens: true,
+                terms: receipts?.terms(for: renamed, in: source, .copy))
+        }
+        try caller.waitForAll()
+        let taken = caller.takeSkipped().existing
+        for index in keys.indices {
+            guard case .written(let copy) = keys[index].copy, taken[copy] != nil else { continue }
+            keys[index].copy = .taken(copy)
+        }
+        keys.sort { one, other in
+            guard one.isQueue == other.isQueue else { return one.isQueue }
+            guard one.key.database == other.key.database else {
+                return one.key.database < other.key.database
+            }
+            return one.key.name.lexicographicallyPrecedes(other.key.name)
+        }
+    }
+}

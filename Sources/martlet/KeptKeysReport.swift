@@ -1,0 +1,97 @@
+import Admin
+import ArgumentParser
+import Backup
+import CommandLineSupport
+import Keyspace
+import Primitives
+
+/// What `martlet restore` says about the keys that existed.
+struct KeptKeysReport {
+    private static let shownLimit = 20
+
+    let outcome: Restorer.Outcome
+    let plan: KeptKeyPlan
+    let listsAll: Bool
+
+    private var keys: [KeptKeys.Key] { outcome.keptKeys.keys }
+
+    /// The keys whose old versions were to be merged or copied, and are neither.
+    var failedCount: Int { keys.count(where: hasFailed) }
+
+    func print() {
+        // What needs attention is never omitted in favor of what does not.
+        let ordered = keys.filter(needsAttention) + keys.filter { !needsAttention($0) }
+        let shown = ordered.prefix(listsAll ? .max : Self.shownLimit)
+        for key in shown { Console.print(line(for: key)) }
+        if shown.count < keys.count {
+            Console.print("and \(keys.count - shown.count) more: --list-kept names them all")
+        }
+        let mergedCount = keys.count(where: \.isMerged)
+        Console.print(
+            "restored \(counted(outcome.writtenKeyCount, "key")), kept \(counted(outcome.existingKeyCount, "existing key"))"
+                + (outcome.unchangedKeyCount > 0
+                    ? " (\(outcome.unchangedKeyCount) unchanged or restored earlier)" : "")
+                + (plan.mergesQueues ? ", merged \(counted(mergedCount, "queue"))" : ""))
+        if !plan.mergesQueues, !plan.copies, keys.contains(where: \.isQueue) {
+            Console.print(
+                "the old entries of kept lists and streams are missing: run the command again with --merge-queues"
+            )
+        }
+        if !plan.copies, keys.contains(where: { !$0.isQueue }) {
+            Console.print(
+                "to get the old versions of kept keys, run the command again with --kept-prefix or --kept-db"
+            )
+        }
+    }
+
+    private func hasFailed(_ key: KeptKeys.Key) -> Bool {
+        switch key.copy {
+        case .written: false
+        case .taken, .unsupported: true
+        case nil: plan.mergesQueues && key.isQueue && !key.isMerged
+        }
+    }
+
+    private func needsAttention(_ key: KeptKeys.Key) -> Bool {
+        hasFailed(key) || key.result == .mergedIntoQueue
+    }
+
+    private func line(for key: KeptKeys.Key) -> String {
+        let notes = [mergeNote(for: key), copyNote(for: key)].compactMap(\.self)
+        return "\(key.isMerged ? "merged" : "kept") \(key.type.name) \(text(of: key.key))"
+            + (notes.isEmpty ? "" : ": " + notes.joined(separator: "; "))
+    }
+
+    private func mergeNote(for key: KeptKeys.Key) -> String? {
+        guard plan.mergesQueues, key.isQueue else { return nil }
+        return switch key.result {
+        case .merged: nil
+        case .mergedIntoQueue:
+            "a group had read newer entries, and became a work queue to get the old ones"
+        case .overlaps where key.type == .list: "not merged, because it still has the old entries"
+        case .overlaps: "not merged, because its IDs don't all follow the old ones"
+        case .conflicts:
+            "not merged, because its consumers, schedule or capture rule conflict with the old stream"
+        default:
+            key.type == .sharding
+                ? "not merged, because it is sharded"
+                : "not merged, because the key has another type now"
+        }
+    }
+
+    private func copyNote(for key: KeptKeys.Key) -> String? {
+        switch key.copy {
+        case .written(let copy): "the old version is \(text(of: copy))"
+        case .taken(let copy): "not copied, because \(text(of: copy)) exists"
+        case .unsupported: "not copied, because it is sharded"
+        case nil: nil
+        }
+    }
+
+    private func text(of key: BackupSummary.Key) -> String {
+        quoted(key: key.name, limit: listsAll ? .max : 100) + " in "
+            + (key.database.number.map { "database \($0)" } ?? "the sharded keyspace")
+    }
+}
+
+extension KeptKeyPlan.ListEnd: ExpressibleByArgument {}
