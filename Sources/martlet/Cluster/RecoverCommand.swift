@@ -30,6 +30,8 @@ struct ClusterRecoverCommand: ParsableCommand {
 
     /// How long the shards may take to elect leaders.
     private static let patience = 60.0
+    /// A replica ignores the request while it may still have a leader, as just after its node has started.
+    private static let repeatSeconds = 3.0
     private static let pauseMicroseconds: UInt32 = 200_000
 
     func run() throws {
@@ -54,7 +56,7 @@ struct ClusterRecoverCommand: ParsableCommand {
         }
         let request = RecoveryRequest(lost: lost.map(\.id))
         try waitFor { try await client.request(request) }
-        try follow(client)
+        try follow(request, client)
         Console.print("Every shard has a leader again.")
         if !lost.isEmpty {
             Console.print(
@@ -95,8 +97,9 @@ struct ClusterRecoverCommand: ParsableCommand {
         return readLine()?.split(whereSeparator: \.isWhitespace) == ["recover"]
     }
 
-    private func follow(_ client: AdminClient) throws {
+    private func follow(_ request: RecoveryRequest, _ client: AdminClient) throws {
         let begin = Date()
+        var sentAt = begin
         while true {
             let report = try waitFor { try await client.report() }
             if report.cluster.formed, report.leaderlessCount == report.withoutReplica.count {
@@ -108,6 +111,11 @@ struct ClusterRecoverCommand: ParsableCommand {
                     .unavailable,
                     "\(report.leaderlessCount) shards still have no leader; see `martlet cluster status`"
                 )
+            }
+            if Date().timeIntervalSince(sentAt) >= Self.repeatSeconds {
+                // The node checks the request again, and refuses it once every shard has a leader.
+                _ = try? waitFor { try await client.request(request) }
+                sentAt = Date()
             }
             usleep(Self.pauseMicroseconds)
         }
