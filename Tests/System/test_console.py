@@ -87,7 +87,8 @@ def healthy(nodes, browser, _disk):
     shards = console.page.locator("#shards tbody tr").all_inner_texts()
     assert len(shards) == 16 and not any("none" in row for row in shards), shards
     assert sorted(int(row.split("\t")[-1]) for row in shards) == list(range(16)), "each shard shows its database"
-    console.wait(lambda: "p99" in console.page.inner_text("#writes"), "writes")
+    console.wait(lambda: "p99" in console.page.inner_text("#writes h2"), "writes")
+    assert console.page.locator("#writes .legend span").all_inner_texts() == ["━ p99", "━ p50"]
     paths = {url.removeprefix(console.address) for method, url in console.requests if method == "GET"}
     assert paths == {"", "topology", "history", "prefixes", "inventory"} and len(console.requests) == 5, console.requests
     assert not console.faults, console.faults

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-eSPaWYyQadI+nDjw0daceKjIs9LErUCyf5um3XhBGvg='; style-src 'sha256-78NCTTccUNPaPFa/acwYtgkHNCKyl3j/4Sugaac2cuo='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-OGHmKfOlE6xAMhuwHCbF9F08XgBIp5iDyY7OiJR58DY='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -80,6 +80,7 @@ summary { cursor: pointer; padding: 2px 0; }
 #hosts .number, #queues .number { width: auto; }
 .narrow { display: none; }
 .axis { display: flex; justify-content: space-between; font-size: 12px; }
+.legend { display: flex; gap: 12px; }
 @media (max-width: 800px) {
   body { padding: 12px; }
   h1 { font-size: 22px; }
@@ -672,7 +673,8 @@ function chart(title, now, lines, top) {
   const ago = seconds => seconds < 120 ? `${seconds} s ago` : `${seconds / 60} min ago`;
   return [
     make("h2", "", `${title} `, make("span", "faint", ...now)),
-    make("div", "axis faint", make("span", "", `max ${top(ceiling)}`)),
+    make("div", "axis faint", make("span", "", `max ${top(ceiling)}`),
+         make("span", "legend", ...lines.filter(line => line.name).map(line => make("span", line.style, `━ ${line.name}`)))),
     make("div", "chart", draw(lines, marks, ceiling)),
     make("div", "axis faint", make("span", "", ago(seconds)), make("span", "", ago(seconds / 2)),
          make("span", "", "now")),
@@ -704,8 +706,8 @@ function showHistory() {
       ? [make("span", "good", `p50 ${duration(typical.at(-1))}`), ", ",
          make("span", "accent", `p99 ${duration(long.at(-1))}`)]
       : ["no writes now"],
-    [{ values: long.map(value => value || null), color: "var(--accent)", isFilled: true },
-     { values: typical.map(value => value || null), color: "var(--good)" }],
+    [{ values: long.map(value => value || null), color: "var(--accent)", isFilled: true, name: "p99", style: "accent" },
+     { values: typical.map(value => value || null), color: "var(--good)", name: "p50", style: "good" }],
     ceiling => duration(ceiling)));
   const past = recent.problems.filter(problem => problem.until).reverse().slice(0, 20);
   show("past", past, () => [
