@@ -45,6 +45,12 @@ def test_generated_files_are_current():
     ("tls.enabled=true", ["tls.existingSecret"]),
     ("backup.enabled=true", ["exactly one of"]),
     ("backup.enabled=true,backup.s3.path=bucket", ["backup.s3.existingSecret"]),
+    ("parameters.timeoutt=1,parameters.requirepass=x,service.type=External", ["timeoutt", "requirepass", "service/type"]),
+    ("settings.limits.max-memory=8gb", ["8gb", "1Gi"]),
+    ("settings.limits.max-memory=1073741824", ["1073741824", "1Gi"]),
+    ("resources.limits.memory=0.05Gi", ["at least 100M"]),
+    ("service.loadBalancerSourceRanges[0]=10.0.0.0/8", ["service.type=LoadBalancer"]),
+    ("backup.serviceAccount.name=mine,backup.serviceAccount.annotations.a=b", ["either backup.serviceAccount.name"]),
     ("zones.enabled=true,replicas=6", ["Kubernetes 1.35"]),
 ])
 def test_bad_values_are_refused_by_name(values, causes):
@@ -66,6 +72,44 @@ def test_settings_reach_the_program_unchanged(tmp_path):
                 "MARTLET_PROXY_LOSSY_CHANNELS": text, "MARTLET_LIMITS_MAX_MEMORY": "2400mb"}
     assert {name: expand(found[name], {"POD_NAME": "pod"}) for name in expected} == expected
     subprocess.run([MARTLET, "serve", "--check"], env=expected, cwd=tmp_path, check=True)
+
+
+@pytest.mark.parametrize(("memory", "limit"), [("1.5Gi", "900mb"), ("512Mi", "300mb"), ("2G", "1117mb")])
+def test_the_data_limit_follows_any_memory_quantity(memory, limit):
+    assert variables(render(resources={"limits": {"memory": memory}}))["MARTLET_LIMITS_MAX_MEMORY"] == limit
+
+
+@pytest.mark.parametrize("limit", ["900mb", "1g", "auto", 0])
+def test_a_data_limit_within_the_pod_is_kept(limit):
+    assert variables(render(settings={"limits": {"max-memory": limit}}))["MARTLET_LIMITS_MAX_MEMORY"] == str(limit)
+
+
+def test_the_client_service_can_be_a_load_balancer():
+    service = render(service={"type": "LoadBalancer", "annotations": {"a": "b"}, "loadBalancerSourceRanges": ["10.0.0.0/8"]})["Service"]
+    assert (service["metadata"]["name"], service["metadata"]["annotations"]) == ("martlet-client", {"a": "b"})
+    assert (service["spec"]["type"], service["spec"]["loadBalancerSourceRanges"]) == ("LoadBalancer", ["10.0.0.0/8"])
+
+
+def test_only_backups_get_the_cloud_identity():
+    role = {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/backups"}
+    objects = render(serviceAccountName="nodes", bootstrap={"enabled": False},
+                     backup={"enabled": True, "s3": {"path": "bucket"}, "serviceAccount": {"annotations": role}})
+    account, pod = objects["ServiceAccount"]["metadata"], objects["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    assert (account["name"], account["annotations"]) == (pod["serviceAccountName"], role)
+    upload = {variable["name"]: variable.get("value") for variable in pod["initContainers"][-1]["env"]}
+    assert upload["RCLONE_S3_ENV_AUTH"] == "true" and "RCLONE_S3_ACCESS_KEY_ID" not in upload
+    assert objects["StatefulSet"]["spec"]["template"]["spec"]["serviceAccountName"] == "nodes"
+
+
+def test_openshift_can_choose_the_ids():
+    objects = render(podSecurityContext=dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"]), backup={"enabled": True, "existingClaim": "a"})
+    assert not re.search(r"'(runAsUser|runAsGroup|fsGroup)'", str(objects)) and "runAsNonRoot" in str(objects)
+
+
+def test_the_reused_values_of_an_older_release_suffice():
+    backup = {"enabled": True, "existingClaim": "a"}
+    old = render(acl=None, service=None, parameters=None, serviceAccountName=None, backup=backup | {"serviceAccount": None})
+    assert all(old[kind] == render(backup=backup)[kind] for kind in ("StatefulSet", "CronJob"))
 
 
 def test_nodes_get_their_zone_where_kubernetes_provides_it():

@@ -327,6 +327,8 @@ class TestChart:
         "tls": {"enabled": True, "existingSecret": "tls", "authClients": True},
         "sentinel": {"enabled": True, "masterName": "shop", "auth": True, "replicaReads": True},
         "backup": {"enabled": True, "existingClaim": "backups", "keep": 2},
+        "acl": {"existingSecret": "users"}, "service": {"type": "NodePort"},
+        "parameters": {"timeout": 300, "latency-tracking": False, "latency-tracking-info-percentiles": "50 90"},
         "proxy": {"enabled": True}, "networkPolicy": {"enabled": True}, "zones": {"enabled": True}, "separateHosts": True}
     TLS = "--tls --cacert /run/secrets/tls/ca.crt --cert /run/secrets/tls/tls.crt --key /run/secrets/tls/tls.key"
 
@@ -366,6 +368,27 @@ class TestChart:
         done = release.kubelet.run_to_completion(pod)
         assert done.returncode and "immutable" in done.stdout
 
+    def test_only_an_outdated_policy_is_replaced(self, release):
+        base = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic"
+
+        def policies():
+            return {(kind, found["metadata"]["name"]): (found["metadata"]["uid"], found["spec"])
+                    for kind in ("ies", "ybindings") for found in release.api.call("GET", base + kind)["items"]}
+
+        def change(name, version):
+            release.api.call("PATCH", f"{base}ies/{name}", {
+                "metadata": {"annotations": {"app.kubernetes.io/version": version}}, "spec": {"validations": [{"expression": "true"}]}})
+
+        original = policies()
+        change("martlet-rollout-budget", None)
+        change("martlet-rollout-count", "999.0.0")
+        before = policies()
+        release.apply(self.BASE)
+        assert [key for key, found in policies().items() if found != before[key]] == [("ies", "martlet-rollout-budget")]
+        change("martlet-rollout-count", "0.1.0")
+        release.apply(self.BASE)
+        assert all(spec == original[key][1] for key, (_, spec) in policies().items())
+
     def test_it_scales_up_and_after_a_removal_down(self, release):
         release.apply(self.BASE | {"replicas": 4})
         assert not release.jobs()
@@ -383,11 +406,16 @@ class TestChart:
         certificate, key = authority.issue("nodes", names=f"DNS:*.{NAME}.store.svc,DNS:{NAME}-client.store.svc")
         release.api.call("POST", f"{release.core}/secrets", {"metadata": {"name": "tls"}, "stringData": {
             "tls.crt": certificate.read_text(), "tls.key": key.read_text(), "ca.crt": authority.file.read_text()}})
+        release.api.call("POST", f"{release.core}/secrets", {"metadata": {"name": "users"}, "stringData": {
+            "users.acl": "user reader on >pass ~greet* +get\n"}})
         secrets = release.kubelet.secret(NAME)
         release.apply(self.OPTIONS)
         release.wait_rolled_out()
         assert release.kubelet.secret(NAME) == secrets
         self.shell(release, f"redis-cli {self.TLS} -p 6380 get greeting", "hello")
+        self.shell(release, f"redis-cli {self.TLS} --user reader --pass pass get greeting", "hello")
+        for name, value in ("timeout", "300"), ("latency-tracking", "no"), ("latency-tracking-info-percentiles", "50 90"):
+            self.shell(release, f"redis-cli {self.TLS} config get {name}", f"{name}\n{value}\n")
         self.shell(release, "redis-cli --tls --insecure -e ping || echo refused", "refused")
         query = f"redis-cli {self.TLS} -p 26379 sentinel get-master-addr-by-name shop"
         self.shell(release, query, "NOAUTH")

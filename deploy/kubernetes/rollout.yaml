@@ -17,7 +17,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'
@@ -57,7 +57,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'
@@ -101,7 +101,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'

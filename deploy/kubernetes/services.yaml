@@ -24,6 +24,7 @@ metadata:
   name: "martlet-client"
   labels: {app.kubernetes.io/name: martlet}
 spec:
+  type: ClusterIP
   selector: {app.kubernetes.io/name: martlet}
   ports:
     - {name: plain, port: 6379}

@@ -16,7 +16,7 @@ replicas: 3
 
 resources:
   requests: {cpu: "1"}
-  # In Mi or Gi; also the default request. Data may use 600 MiB of each GiB, unless settings.limits.max-memory is set.
+  # In Mi, Gi, M or G; also the default request. Data may use 600 MiB of each GiB, unless settings.limits.max-memory is set.
   limits: {memory: 1Gi}
 
 # Fixed at installation.
@@ -26,18 +26,30 @@ persistence:
 
 # Settings of docs/reference/configuration.md, nested as in the TOML file. For example: {journal: {retention: 24h}}
 settings: {}
+# Parameters of CONFIG SET, applied whenever a node starts. For example: {notify-keyspace-events: Ex, timeout: 300}
+parameters: {}
 
 auth:
   # A Secret with the keys `password` and `secret`, plus `proxy-secret` and `sentinel-password` for those options.
   # Default: the chart generates one. Required with `helm template` and Argo CD.
   existingSecret: ""
 
+acl:
+  # A Secret whose key `users.acl` has lines such as "user shop on >PASSWORD ~shop:* +@all". Read whenever a node starts.
+  existingSecret: ""
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+  loadBalancerSourceRanges: []
+
 bootstrap:
   # Run `martlet cluster init` from a Job, at most once. Disable this if you run the command yourself.
   enabled: true
   kubectlImage: registry.k8s.io/kubectl:v1.34.3
 
-# Install the cluster-wide admission policies that keep the quorum during rollouts, unless they exist.
+# Install the cluster-wide admission policies that keep the quorum during rollouts, and update outdated ones.
 rolloutPolicies: true
 # RollingUpdate is safe only with those policies. Without them, choose OnDelete.
 updateStrategy: RollingUpdate
@@ -92,9 +104,13 @@ backup:
     region: ""
     # rclone's name for the service, such as Minio or Cloudflare. Default: AWS, or Other with an endpoint.
     provider: ""
-    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: the cloud identity of backup.serviceAccount.
     existingSecret: ""
     rcloneImage: docker.io/rclone/rclone:1.73.3
+  # Name an existing ServiceAccount for the backups' pods, or give the annotations of one that the chart creates.
+  serviceAccount:
+    name: ""
+    annotations: {}
   resources:
     requests: {cpu: 100m, memory: 128Mi}
 
@@ -121,10 +137,13 @@ podLabels: {}
 podAnnotations: {}
 nodeAffinity: {}
 priorityClassName: ""
+# An existing ServiceAccount. Its token is not mounted.
+serviceAccountName: ""
 
 # For all pods, including those of Jobs.
 nodeSelector: {}
 tolerations: []
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 999

@@ -16,7 +16,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'
@@ -56,7 +56,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'
@@ -100,7 +100,7 @@ spec:
     objectSelector:
       matchLabels: {app.kubernetes.io/name: martlet}
     resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE]}
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [DELETE], scope: "*"}
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:kube-system:statefulset-controller'

@@ -75,6 +75,13 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* The bytes of a Kubernetes quantity such as 1.5Gi, or of a setting such as 8gb. */}}
+{{- define "martlet.bytes" -}}
+{{- $text := ternary . (toJson .) (kindIs "string" .) | lower }}
+{{- $units := dict "" 1 "b" 1 "k" 1000 "m" 1000000 "g" 1000000000 "kb" 1024 "mb" 1048576 "gb" 1073741824 "mi" 1048576 "gi" 1073741824 }}
+{{- mulf (regexFind "^[0-9.]+" $text) (get $units (regexFind "[a-z]*$" $text)) | int64 }}
+{{- end }}
+
 {{/* Empty under `helm template`, where every lookup finds nothing. An API server returns a list even if it has no items. */}}
 {{- define "martlet.isConnected" -}}
 {{ if lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}true{{ end }}

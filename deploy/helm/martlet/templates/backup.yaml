@@ -41,6 +41,16 @@ env:
 
 {{- if .Values.backup.enabled }}
 {{- $s3 := .Values.backup.s3 }}
+{{- $account := (.Values.backup.serviceAccount).name }}
+{{- with (.Values.backup.serviceAccount).annotations }}
+{{- $account = print (include "martlet.name" $) "-backup" }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "martlet.metadata" (list $ "-backup") | nindent 2 }}
+  annotations: {{ toJson . }}
+---
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -58,6 +68,9 @@ spec:
           labels: {{ include "martlet.jobLabels" . }}
         spec:
           restartPolicy: Never
+          {{- with $account }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           automountServiceAccountToken: false
           {{- include "martlet.podDefaults" . | nindent 10 }}
           {{ if $s3.path }}initContainers{{ else }}containers{{ end }}:
@@ -71,12 +84,16 @@ spec:
                 - {name: RCLONE_S3_PROVIDER, value: {{ include "martlet.literal" ($s3.provider | default (ternary "AWS" "Other" (empty $s3.endpoint))) }}}
                 - {name: RCLONE_S3_ENDPOINT, value: {{ include "martlet.literal" $s3.endpoint }}}
                 - {name: RCLONE_S3_REGION, value: {{ include "martlet.literal" $s3.region }}}
+                {{- if and $account (not $s3.existingSecret) }}
+                - {name: RCLONE_S3_ENV_AUTH, value: "true"}
+                {{- else }}
                 {{- range list "ACCESS_KEY_ID" "SECRET_ACCESS_KEY" }}
                 - name: RCLONE_S3_{{ . }}
                   valueFrom:
                     secretKeyRef:
-                      name: {{ required "backup.s3.path needs backup.s3.existingSecret." $s3.existingSecret | quote }}
+                      name: {{ required "backup.s3.path needs backup.s3.existingSecret or backup.serviceAccount." $s3.existingSecret | quote }}
                       key: AWS_{{ . }}
+                {{- end }}
                 {{- end }}
               args: [upload]
               volumeMounts:

@@ -18,6 +18,22 @@
 {{- if and .Values.backup.enabled (eq (empty .Values.backup.existingClaim) (empty .Values.backup.s3.path)) }}
 {{- fail "backup.enabled needs exactly one of backup.existingClaim and backup.s3.path." }}
 {{- end }}
+{{- if and ((.Values.backup.serviceAccount).name) ((.Values.backup.serviceAccount).annotations) }}
+{{- fail "Set either backup.serviceAccount.name for an existing account, or its annotations for a new one." }}
+{{- end }}
+{{- if and (.Values.service).loadBalancerSourceRanges (ne (toString (.Values.service).type) "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges needs service.type=LoadBalancer." }}
+{{- end }}
+
+{{- $memory := .Values.resources.limits.memory }}
+{{- $memoryBytes := include "martlet.bytes" $memory | int64 }}
+{{- if lt $memoryBytes 100000000 }}
+{{- fail (printf "resources.limits.memory is %s, but a node needs at least 100M." $memory) }}
+{{- end }}
+{{- $dataLimit := dig "limits" "max-memory" "auto" (.Values.settings | default dict) }}
+{{- if and (ne (toString $dataLimit) "auto") (ge (include "martlet.bytes" $dataLimit | int64) $memoryBytes) }}
+{{- fail (printf "settings.limits.max-memory (%s) must be below resources.limits.memory (%s), or the pod is killed before it refuses writes. Omit it to get a safe limit." (toJson $dataLimit) $memory) }}
+{{- end }}
 
 {{- if and .Release.IsInstall .Values.bootstrap.enabled (include "martlet.isBootstrapped" .) (not (include "martlet.hasVolumes" .)) }}
 {{- fail (printf "The cluster %s was bootstrapped before, and its volumes are gone. Restore them, or allow a new, empty cluster: kubectl -n %s delete configmap %s-bootstrapped" $name $namespace $name) }}

@@ -15,6 +15,13 @@ rollback or uninstall changes it, and rotated values stay.
 {{- end }}
 {{- end }}
 
+{{- with (.Values.acl).existingSecret }}
+{{- $users := lookup "v1" "Secret" $.Release.Namespace . }}
+{{- if and $users (not (hasKey ($users.data | default dict) "users.acl")) }}
+{{- fail (printf "The Secret %s lacks the key users.acl." .) }}
+{{- end }}
+{{- end }}
+
 {{- if not (or $existing .Values.auth.existingSecret) }}
 {{- if not (include "martlet.isConnected" .) }}
 {{- fail (printf "Without access to the cluster (helm template, Argo CD), each rendering would generate other secrets. Use --dry-run=server, or set auth.existingSecret=%s after: %s" $name $create) }}

@@ -20,7 +20,16 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "martlet.metadata" (list . "-client") | nindent 2 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
+  {{- with (.Values.service).loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector: {{ include "martlet.labels" . }}
   ports:
     {{- range include "martlet.clientPorts" . | fromYamlArray }}

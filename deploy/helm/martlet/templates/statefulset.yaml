@@ -1,6 +1,7 @@
 {{- $name := include "martlet.name" . }}
 {{- $memory := .Values.resources.limits.memory }}
-{{- $mebibytes := mul (regexFind "[0-9]+" $memory) (ternary 1024 1 (hasSuffix "Gi" $memory)) }}
+{{- $mebibytes := div (include "martlet.bytes" $memory) 1048576 }}
+{{- $users := (.Values.acl).existingSecret }}
 {{- $annotations := ternary dict (dict "prometheus.io/scrape" "true" "prometheus.io/port" "7081") .Values.serviceMonitor.enabled -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -30,6 +31,9 @@ spec:
       {{- end }}
     spec:
       {{- include "martlet.podDefaults" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # Time for a node that stops to transfer leadership.
       terminationGracePeriodSeconds: 45
@@ -71,6 +75,19 @@ spec:
       containers:
         - name: martlet
           {{- include "martlet.image" . | nindent 10 }}
+          {{- if or $users .Values.parameters }}
+          args:
+            - serve
+            {{- if $users }}
+            - --aclfile
+            - /run/secrets/acl/users.acl
+            {{- end }}
+            {{- range $parameter, $value := .Values.parameters }}
+            - --{{ $parameter }}
+            {{- /* YAML reads a bare yes or no as a boolean. */}}
+            - {{ include "martlet.literal" (kindIs "bool" $value | ternary (ternary "yes" "no" (eq (toJson $value) "true")) $value) }}
+            {{- end }}
+          {{- end }}
           ports:
             {{- range include "martlet.clientPorts" . | fromYamlArray }}
             - {name: {{ .name }}, containerPort: {{ .port }}}
@@ -155,12 +172,19 @@ spec:
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
             {{- end }}
+            {{- if $users }}
+            - {name: acl, mountPath: /run/secrets/acl, readOnly: true}
+            {{- end }}
       volumes:
         - name: secrets
           secret: {secretName: {{ include "martlet.secretName" . }}, defaultMode: 0440}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: {secretName: {{ required "tls.enabled needs tls.existingSecret." .Values.tls.existingSecret | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- with $users }}
+        - name: acl
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: users.acl, path: users.acl}]}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
