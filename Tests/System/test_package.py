@@ -234,6 +234,16 @@ def carries_the_manual(machine):
         assert pages and not missing, (prefix, missing)
 
 
+@suite.test
+def carries_what_the_manual_links_to(machine):
+    """both packages carry the alerts, the dashboard and the other files of deploy/ where the manual's links lead"""
+    for prefix in (machine.root / "tmp/deb/usr", next((machine.root / "opt").glob("martlet-*"))):
+        links = [page.parent / link for page in (prefix / "share/doc/martlet").rglob("*.md")
+                 for link in re.findall(r"\]\(((?:\.\./)*deploy/[^)#]*)", page.read_text())]
+        missing = [link for link in links if not link.exists()]
+        assert links and not missing, missing
+
+
 def main():
     reason = containers.obstacle("mmdebstrap", "dpkg-shlibdeps", "chroot", "ip")
     if reason:
