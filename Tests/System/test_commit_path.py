@@ -1,0 +1,56 @@
+"""What a write on three `sync` nodes waits for, and what it sends."""
+import pathlib
+import socket
+
+import pytest
+
+import harness
+import shims
+from pipelines import Connection, leader_of
+
+
+def segment_count():
+    names, values = (line.split() for line in pathlib.Path("/proc/net/snmp").read_text().splitlines() if line.startswith("Tcp:"))
+    return int(values[names.index("OutSegs")])
+
+
+def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
+    hangs = tmp_path / "hangs"
+    for name, value in shims.fault("pwrite", 0, "/node-1/data/journal-", hangs).items():
+        monkeypatch.setenv(name, value)
+    with harness.cluster(3, ["raft.election-timeout=3s"]) as nodes:
+        nodes.hold_leaders()
+        database = next(number for number in range(16) if leader_of(nodes, number) == 1)
+        with Connection(nodes.nodes[0]["plain_port"], database) as client:
+            forwards = client.info("martlet_forwards")
+            hangs.touch()
+            assert [client.run("INCR", "count") for _ in range(20)] == list(range(1, 21))
+            assert client.info("martlet_forwards") == forwards, "the writes waited for another leader"
+        # None of them is in its log.
+        nodes.kill(1)
+        hangs.unlink()
+        nodes.restart(1)
+        nodes.wait_ready()
+        with Connection(nodes.nodes[0]["plain_port"], database) as client:
+            assert client.run("INCR", "count") == 21
+
+
+def test_a_lone_write_causes_few_empty_segments():
+    if len(socket.if_nameindex()) > 1 and pathlib.Path("/proc/net/route").read_text().count("\n") > 1:
+        pytest.skip("segments can be counted only in a network namespace of the test's own")
+    with harness.cluster(3, ["cluster.shards=1", "raft.heartbeat=200ms", *harness.CALM]) as nodes:
+        nodes.hold_leaders()
+        with Connection(nodes.nodes[leader_of(nodes) - 1]["plain_port"]) as client:
+            counts = []
+
+            # Acknowledgements are delayed only while the writes follow each other quickly, so a busy machine needs more rounds.
+            def is_low():
+                before = segment_count()
+                for _ in range(200):
+                    client.run("SET", "key", "value")
+                counts.append((segment_count() - before) / 200)
+                return counts[-1] <= 7.5
+
+            # Six carry the request, the appends, and their replies.
+            harness.wait_until(is_low, 30, lambda: f"a write takes at most 7.5 segments: {counts}")
+            print(counts)
