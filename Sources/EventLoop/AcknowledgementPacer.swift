@@ -25,13 +25,13 @@ package struct AcknowledgementPacer: Sendable {
     private static var renewalRoundCount: Int { 8 }
     private static var leastPauseRoundCount: Int { 2 }
     private static var mostPauseRoundCount: Int { 1024 }
-    /// So many rounds without a stall show that the sender's window is large enough.
-    private static var provenRoundCount: Int { 32 }
 
     private var messageCount = 0
     private var roundBeganAt = Instant.zero
-    /// The quick rounds in a row. Acknowledgements are delayed in those after the first ``pauseRoundCount``.
-    private var roundCount = 0
+    /// The rounds in a row with delayed acknowledgements, including the current one.
+    private var delayedRoundCount = 0
+    /// How many quick rounds must pass before the next attempt, and how many after that attempt if it fails.
+    private var waitRoundCount = Self.leastPauseRoundCount
     private var pauseRoundCount = Self.leastPauseRoundCount
 
     package init() {}
@@ -47,32 +47,26 @@ package struct AcknowledgementPacer: Sendable {
         messageCount = 0
         // One acknowledgement for such a read is as few as the pacer would send.
         let isLarge = weight >= Self.roundMessageCount
-        guard !isLarge || isDelaying else {
-            roundCount = 0
-            return nil
-        }
-        return endRound(isLarge: isLarge, now: now())
+        return isLarge && delayedRoundCount == 0 ? nil : endRound(isLarge: isLarge, now: now())
     }
-
-    private var isDelaying: Bool { roundCount > pauseRoundCount }
 
     private mutating func endRound(isLarge: Bool, now: Instant) -> Action? {
         let isSlow = now.milliseconds(since: roundBeganAt) >= Self.roundMilliseconds
-        let delayedCount = roundCount - pauseRoundCount
         roundBeganAt = now
-        guard isSlow || isLarge else {
-            roundCount += 1
-            guard isDelaying else { return nil }
-            return delayedCount % Self.renewalRoundCount == 0 ? .delay : .acknowledge
-        }
-        roundCount = 0
-        guard delayedCount > 0 else { return nil }
-        if delayedCount >= Self.provenRoundCount {
-            pauseRoundCount = Self.leastPauseRoundCount
-        } else if isSlow {
+        if isSlow || isLarge {
+            guard exchange(&delayedRoundCount, with: 0) > 0 else { return nil }
             // Packet loss may have shrunk the sender's window, and then each attempt would stall it again.
-            pauseRoundCount = min(4 * pauseRoundCount, Self.mostPauseRoundCount)
+            waitRoundCount = pauseRoundCount
+            pauseRoundCount = min(2 * pauseRoundCount, Self.mostPauseRoundCount)
+            return .stopDelaying
         }
-        return .stopDelaying
+        guard waitRoundCount == 0 else {
+            waitRoundCount -= 1
+            return nil
+        }
+        // A whole round without an acknowledgement shows that the window is large enough.
+        if delayedRoundCount > 0 { pauseRoundCount = Self.leastPauseRoundCount }
+        defer { delayedRoundCount += 1 }
+        return delayedRoundCount % Self.renewalRoundCount == 0 ? .delay : .acknowledge
     }
 }

@@ -55,8 +55,19 @@ import Testing
 
     @Test("rarely stall a sender whose window has shrunk") func smallWindow() {
         var link = Link()
-        link.receive(10_000, window: 2)
-        expect(link.stallCount, above: 0)
-        expect(link.stallCount, atMost: 7)
+        link.receive(5000, window: 2)
+        let early = link.stallCount
+        expect((1...11).contains(early))
+        link.receive(8000, window: 2)
+        expect(link.stallCount - early, atMost: 2)
+    }
+
+    @Test("are delayed again soon after each pause of the traffic") func bursts() {
+        var link = Link()
+        for _ in 0..<40 {
+            link.receive(99)
+            link.receive(1, every: 100)
+        }
+        expect(link.segmentCount, atMost: 1400)
     }
 }

@@ -1,11 +1,14 @@
 """What a write on three `sync` nodes waits for, and what it sends."""
 import pathlib
-import socket
+import statistics
+import struct
+import time
 
 import pytest
 
 import harness
 import shims
+from counting import compile_library
 from pipelines import Connection, leader_of
 
 
@@ -35,22 +38,23 @@ def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
             assert client.run("INCR", "count") == 21
 
 
-def test_a_lone_write_causes_few_empty_segments():
-    if len(socket.if_nameindex()) > 1 and pathlib.Path("/proc/net/route").read_text().count("\n") > 1:
+def test_a_lone_write_causes_few_empty_segments(tmp_path, monkeypatch):
+    if pathlib.Path("/proc/net/route").read_text().count("\n") > 1:
         pytest.skip("segments can be counted only in a network namespace of the test's own")
-    with harness.cluster(3, ["cluster.shards=1", "raft.heartbeat=200ms", *harness.CALM]) as nodes:
-        nodes.hold_leaders()
-        with Connection(nodes.nodes[leader_of(nodes) - 1]["plain_port"]) as client:
+    clock = tmp_path / "clock"
+    clock.write_bytes(bytes(16))
+    monkeypatch.setenv("LD_PRELOAD", str(compile_library(tmp_path, harness.ROOT / "Tests/Counting/slow_clock.c")))
+    monkeypatch.setenv("SLOW_CLOCK_FILE", str(clock))
+    with harness.cluster(3, ["cluster.shards=1", *harness.CALM]) as nodes:
+        with Connection(nodes.nodes[leader_of(nodes) - 1]["plain_port"]) as client, open(clock, "r+b", buffering=0) as file:
+            # With slow clocks there are no heartbeats, and a busy machine doesn't look like a quiet link.
+            file.write(struct.pack("<q", time.monotonic_ns() + 20_000_000))
+            file.write(struct.pack("<q", 1000))
             counts = []
-
-            # Acknowledgements are delayed only while the writes follow each other quickly, so a busy machine needs more rounds.
-            def is_low():
+            for _ in range(15):
                 before = segment_count()
-                for _ in range(200):
+                for _ in range(96):
                     client.run("SET", "key", "value")
-                counts.append((segment_count() - before) / 200)
-                return counts[-1] <= 7.5
-
-            # Six carry the request, the appends, and their replies.
-            harness.wait_until(is_low, 30, lambda: f"a write takes at most 7.5 segments: {counts}")
-            print(counts)
+                counts.append((segment_count() - before) / 96)
+    # Six carry the request, the appends, and their replies.
+    assert statistics.median(counts) <= 7.5, counts
