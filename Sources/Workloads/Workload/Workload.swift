@@ -253,14 +253,20 @@ package struct Workload: Sendable {
 
     private mutating func begin(_ client: Int, _ now: UInt64) {
         guard pace.meanPause != nil else { return }
-        let length = generator.chance(percent: 25) ? generator.number(in: 2...6) : 1
+        var length = generator.chance(percent: 25) ? generator.number(in: 2...6) : 1
         var place = self.place(for: client)
+        // Nodes batch only pipelines that have nothing but brief reads.
+        let onlyReads =
+            hasSpreadKeys
+            && [.register, .counter, .expiring].contains(partitions[active[place]].kind)
+            && generator.chance(percent: 30)
+        if onlyReads { length = 2 }
         var attempts: [Attempt] = []
         for _ in 0..<length {
-            if generator.chance(percent: 15) { place = self.place(for: client) }
+            if !onlyReads, generator.chance(percent: 15) { place = self.place(for: client) }
             let partition = active[place]
             var operation =
-                pace.isReading
+                pace.isReading || onlyReads
                 ? partitions[partition].nextRead(generator: &generator)
                 : partitions[partition].nextOperation(
                     generator: &generator, serial: &serial, client: client)
