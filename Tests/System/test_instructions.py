@@ -62,6 +62,7 @@ INSTRUCTIONS = {
     "GET of 1 KB": 1900,
     "JSON.SET of 1 KB": 17200,
     "JSON.GET of 1 KB": 2040,
+    "GET beside a disabled command": 1710,
 }
 # By how much a count may exceed the table. Counts of the same program differ by 1 %, and are 1 % higher on a very busy machine.
 SLACK = 0.02
@@ -130,6 +131,7 @@ TAGS = map(str, range(1000, 2000))
 
 suite = Suite("instructions")
 replicated_suite = Suite("instructions")
+disabled_suite = Suite("instructions")
 
 
 def keys(tag: str) -> list[str]:
@@ -472,14 +474,25 @@ def follower_read(name: str, leader: Node, follower: Node) -> None:
         assert forwards(client) == before, "the counted reads were forwarded"
 
 
+@disabled_suite.test
+def beside_disabled_command(node: Node) -> None:
+    """a disabled command makes other requests no costlier"""
+    with RawClient("127.0.0.1", node.cluster_port, TIMEOUT) as client:
+        names = keys(tag_of_keys(client, are_led_here=True))
+        send(client, PIPELINES["SET"](names), 1)
+        check(node, client, "GET beside a disabled command", PIPELINES["GET"](names))
+
+
 @contextlib.contextmanager
-def cluster(*options: str, counts_both: bool = False, has_proxy: bool = False) -> Iterator[list[Node]]:
+def cluster(*options: str, counts_both: bool = False, has_proxy: bool = False, disabled: str = "") -> Iterator[list[Node]]:
     """Two nodes and optionally a proxy, serving with slowed clocks. All but the second node are always counted."""
     with folder() as path, contextlib.ExitStack() as stack:
         clock = SlowClock(path)
         bases = free_base_port(), free_base_port()
         seeds = "--cluster.seeds", ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
         options += (*seeds, "--cluster.secret", "secret of the test", "--raft.election-timeout", "2s")
+        if disabled:
+            options += ("--rename-command", disabled, "")
         nodes = [stack.enter_context(node(path / str(base), clock, base, *options, is_counted=is_counted))
                  for base, is_counted in zip(bases, (True, counts_both), strict=True)]
         for each in nodes:
@@ -490,6 +503,8 @@ def cluster(*options: str, counts_both: bool = False, has_proxy: bool = False) -
         with RawClient("127.0.0.1", nodes[0].plain_port, TIMEOUT) as client:
             for script in (SCRIPT, UNLOCK):
                 assert client.run("SCRIPT", "LOAD", script).startswith(b"$40")
+            if disabled:
+                wait_until(lambda: client.run(disabled, "key").startswith(b"-ERR unknown command"), 60, f"{disabled} is disabled")
         with clock.slowed():
             for each in nodes:
                 if counts_both or each is not nodes[1]:
@@ -510,9 +525,15 @@ def check_unreplicated() -> None:
         suite.check_all(Servers(*nodes))
 
 
+def check_disabled() -> None:
+    with cluster("--cluster.replicas", "1", "--plain.database0", "sharded", disabled="STRLEN") as nodes:
+        disabled_suite.check_all(nodes[0])
+
+
 if __name__ == "__main__":
     if platform.machine() != "x86_64":
         suite.skip_all("the counts are for x86-64")
     check_unreplicated()
     check_replicated()
+    check_disabled()
     suite.end()

@@ -94,10 +94,15 @@ def test_bind_opens_each_address(port):
 
 def assert_disabled(client):
     assert client.run("SET", "key", "value") == b"+OK\r\n"
-    for words in ("FLUSHALL",), ("del", "key"), ("CONFIG", "GET", "dir"):
+    for words in ("FLUSHALL",), ("del", "key"), ("CONFIG", "GET", "dir"), ("STRLEN", "key"), ("SETEX", "key", "100", "other"):
         assert client.run(*words).startswith(b"-ERR unknown command")
         assert client.run("MULTI") == b"+OK\r\n" and client.run(*words).startswith(b"-ERR unknown command")
         assert client.run("EXEC").startswith(b"-EXECABORT")
+    # A run of fast reads or writes must end before a disabled command.
+    for allowed, words in (("GET", "key"), ("STRLEN", "key")), (("SET", "key", "value"), ("SETEX", "key", "100", "other")):
+        pipeline = ([allowed] * 5 + [words] * 2) * 3
+        client.send_raw(b"".join(harness.request(each) for each in pipeline))
+        assert [client.reply().startswith(b"-ERR unknown command") for _ in pipeline] == [each == words for each in pipeline]
     script = ("EVAL", "return redis.call('DEL', KEYS[1])", "1", "key")
     assert b"can't run this command" in client.run(*script)
     client.run("MULTI")
@@ -106,7 +111,7 @@ def assert_disabled(client):
     assert client.run("GET", "key") == b"$5\r\nvalue\r\n"
 
 
-DISABLED = "--rename-command FLUSHALL '' --rename-command del '' --rename-command CONFIG ''"
+DISABLED = "--rename-command FLUSHALL '' --rename-command del '' --rename-command CONFIG '' --rename-command STRLEN '' --rename-command SETEX ''"
 
 
 def test_a_disabled_command_is_refused_for_everyone_until_its_directive_goes(port):
