@@ -64,7 +64,9 @@ import Topology
     @Test(arguments: [
         [["SET", "k", "b"]], [["MULTI"], ["SET", "k", "b"], ["EXEC"]],
         [["EVAL", "redis.call('SET', 'k', 'b')", "0"]],
-        [["CLIENT", "REPLY", "SKIP"], ["SET", "k", "b"]],
+        [["CLIENT", "REPLY", "SKIP"], ["SET", "k", "b"]], [["GET", "k"], ["SET", "k", "b"]],
+        // These writes are forwarded as a run, behind a read.
+        [["EVAL_RO", "return 1", "0"]] + Array(repeating: ["SET", "k", "b"], count: 8),
     ])
     func ownWritesAreVisible(commands: [[String]]) {
         deafenFollower()
