@@ -173,13 +173,21 @@ def test_atomic_use_is_a_cost_and_job_queues_stay_home(outsider):
             *(("SUNION", f"tagged:{{{number}}}1", f"tagged:{{{number}}}2") for number in range(50)),
             *(("GET", f"shop:{number}") for number in range(50)), ("LLEN", "shop:queues:default")]))
     assert report["command"] == f"martlet spread --add '{pages}' --add 'Xk3+9Qz-aB:' --add 'tagged:'"
-    assert rows[f"{pages}*"]["reason"].endswith("three commits for transactions")
+    assert rows[f"{pages}*"]["reason"].endswith("several commits for transactions")
     assert rows["pair:*"]["reason"] == "most of its requests would still run on the home shard: SUNION"
     assert rows["shop:*"]["reason"] == "a rule would also match the job queue shop:queues:*"
 
 
+@pytest.fixture
+def sharded(shared_node):
+    """The advice reads cached scripts, so each test starts without any."""
+    with connect(shared_node) as client:
+        run_all(client, [("SCRIPT", "FLUSH"), ("FUNCTION", "FLUSH")])
+    return shared_node
+
+
 @pytest.fixture(scope="module")
-def sharded():
+def shared_node():
     with harness.cluster(1, ("node.loops=2", "cluster.shards=4", "journal.segment-size=1mb")) as nodes:
         with connect(nodes.nodes[0]) as client:
             run_all(client, [("SET", f"{prefix}:{number}", VALUE) for prefix in ("cache", "home") for number in range(400)])
@@ -213,6 +221,7 @@ def test_flags_exactly_what_a_rule_refuses(sharded):
         report, rows = observe(sharded, lambda: run_all(client, [("GET", "cache:1"), ("EVAL", "redis.call('DBSIZE')", 0),
                                                                  ("MULTI",), ("RANDOMKEY",), ("EXEC",)]))
         assert rows["cache:*"]["refused"] == ["DBSIZE in scripts", "RANDOMKEY in transactions"] and "command" not in report
+        run_all(client, [("SCRIPT", "FLUSH")])
         _, rows = observe(sharded, lambda: run_all(client, [*requests.values(), *(("GET", f"{prefix}1") for prefix in requests)]))
         spread(sharded, *(f"--add={prefix}" for prefix in requests))
         refused = {prefix for prefix, request in requests.items() if client.run(*request).startswith(b"-")}
@@ -265,6 +274,7 @@ def test_reads_the_branches_that_a_script_did_not_take(sharded):
         run_all(client, [("FUNCTION", "LOAD", "#!lua name=rare\n"
                           "redis.register_function('rare', function(_, args) return args[1] and redis.call('KEYS', args[1]) end)")])
         assert set(refused(flagged | harmless)) == {*flagged, "named", "library"}
+        run_all(client, [("SCRIPT", "FLUSH")])
         assert refused({"all": "redis.call'flushdb' redis.call('scan', 0)"})["named"] == ["FLUSHDB in scripts", "SCAN in scripts"]
 
 

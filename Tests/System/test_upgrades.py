@@ -17,6 +17,7 @@ from harness import MARTLET, Skip, Suite, admin, client_of, cluster, folder, wai
 from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIPT_LOG, approach_limits, archive_of, check_level_15,
                       contents, fill, fill_level_15, program_of, server)
 from released_programs import LEVEL
+from test_prefixes import observe
 from test_spread import client_of as patient_client_of, key_counts, spread
 from test_spread_combinations import leader_of
 
@@ -385,6 +386,32 @@ def mixed_spread(release):
         nodes.wait_settled()
         wait_until(lambda: levels(nodes).get("shards") == {LEVEL}, 20, "the shards reach the new level")
         move("--remove")
+
+
+@suite.test_each("3b352e21")
+def mixed_spread_costs(release):
+    """both releases advise from each other's key samples, and the status has a rule's refusals once all nodes are upgraded"""
+    harness.MARTLET = program_of(release)
+    with cluster(3, [*harness.CALM, "cluster.shards=3", "cluster.shards-per-node=0", "journal.segment-size=4mb"]) as nodes:
+        install(nodes, MARTLET, 1)
+        nodes.wait_settled()
+        clients = [patient_client_of(nodes, number) for number in (1, 2, 3)]
+        clients[0].mset({f"app:{number}": number for number in range(100)})
+
+        def traffic():
+            for client in clients:
+                client.pipeline().get("app:1").mget("app:2", "app:3").execute()
+
+        for node in nodes.nodes[:2]:
+            assert ("transactions", 3) in [(group["via"], group["count"]) for group in observe(node, traffic)[0]["groups"]]
+        spread(nodes, "--add", "app:")
+        refusals = [client.pipeline(transaction=False).blpop(["app:a", "app:b"], 1).execute(raise_on_error=False) for client in clients]
+        assert all(isinstance(refusal, redis.RedisError) for [refusal] in refusals), refusals
+        wait_until(lambda: b"spread-refusals" in admin(nodes.nodes[0], "/topology")[1], 20, "the new node reports its own refusal")
+        for number in (2, 3):
+            install(nodes, MARTLET, number)
+            nodes.wait_settled()
+        wait_until(lambda: b"spread-refusals" in admin(nodes.nodes[2], "/topology")[1], 30, "the others learn of it")
 
 
 @suite.test_each("d4810a9", "55923c3")

@@ -1,6 +1,7 @@
 import Telemetry
 
-/// Says that database 0 nears what one node can give it, or that a spread rule is costly. Unlike a ``Problem``, it doesn't affect health or exit codes.
+/// Says that database 0 nears what one node can give it, or that a spread rule is costly. Unlike a ``Problem``,
+/// it doesn't affect health or exit codes.
 package struct CapacityHint: Codable, Equatable, Sendable {
     package var code: String
     package var what: String

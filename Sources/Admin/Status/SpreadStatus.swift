@@ -92,8 +92,8 @@ package struct SpreadStatus: Codable, Equatable, Sendable {
             CapacityHint(
                 code: "spread-costly",
                 what:
-                    "The spread rule '\(cost.prefix)' makes requests slow: \(cost.costly) in \(Self.period) used "
-                    + "\(SpreadCosts.costlyKeyCount) keys or borrowed \(SpreadCosts.costlyByteCount >> 10) KB or more across shards",
+                    "The spread rule '\(cost.prefix)' makes requests slow: in \(Self.period), \(cost.costly) have used at least "
+                    + "\(SpreadCosts.costlyKeyCount) keys or \(SpreadCosts.costlyByteCount >> 10) KB across shards",
                 advice:
                     "Give the keys of each request one hash tag, or remove the rule: \(cost.undo)"
             )

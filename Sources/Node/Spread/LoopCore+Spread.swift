@@ -26,7 +26,7 @@ extension LoopCore {
         {
         case .admit(let admitted):
             terms = admitted
-            if let keys = borrower?.wants.takeKeysToMeter(of: session) {
+            if admitted.hasBorrowedKey, let keys = borrower?.wants.takeKeysToMeter(of: session) {
                 services.executor.spreadMeter.noteRequest(
                     for: keys, on: replicas.shards[shard].ownedMachine)
             }

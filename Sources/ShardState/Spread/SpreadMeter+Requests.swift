@@ -28,18 +28,24 @@ extension SpreadMeter {
     }
 
     /// Counts a request that the home shard runs on keys of other shards, with the values that it has borrowed.
-    /// Moving keys are left out, because they cost a loan only once.
     package mutating func noteRequest(for keys: [[UInt8]], on home: ReplicatedState) {
-        var parts = SortedMap<String, (keyCount: Int, byteCount: Int)>()
         let database = home.numberedDatabases[0]
+        noteRequest(for: keys, by: home.spreadRules) {
+            database.keyspace.transferredByteCount(at: database.keyspace.locate($0.span, now: .min))
+        }
+    }
+
+    /// Counts an atomic request across shards. Moving keys are left out, because they cost a loan only once.
+    package mutating func noteRequest(
+        for keys: [[UInt8]], by rules: SpreadRules, borrowedByteCount: ([UInt8]) -> Int = { _ in 0 }
+    ) {
+        var parts = SortedMap<String, (keyCount: Int, byteCount: Int)>()
         for key in keys {
-            guard case .spread = home.spreadRules.placement(of: key.span),
-                let rule = home.spreadRules.prefix(matching: key.span)
+            guard case .spread = rules.placement(of: key.span),
+                let rule = rules.prefix(matching: key.span)
             else { continue }
             let part = parts[rule] ?? (0, 0)
-            let byteCount = database.keyspace.transferredByteCount(
-                at: database.keyspace.locate(key.span, now: .min))
-            parts[rule] = (part.keyCount + 1, part.byteCount + byteCount)
+            parts[rule] = (part.keyCount + 1, part.byteCount + borrowedByteCount(key))
         }
         for (rule, part) in parts {
             noteRequest(under: rule, keyCount: part.keyCount, byteCount: part.byteCount)

@@ -60,7 +60,7 @@ extension MetricsText {
                 "Whole days until the proxy's certificate expires; 0 from its last day on.")
         }
         add(certificateEnd: certificateEnd, to: &page)
-        addRefusals(report.spreadCosts, to: &page)
+        addRequests(report.spreadCosts, to: &page)
         addClients(report, to: &page)
         add(process, to: &page)
         return page.text

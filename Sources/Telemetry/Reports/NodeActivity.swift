@@ -113,7 +113,7 @@ extension NodeActivity {
         case backlog = 5
         case loadSources = 6
         case refusesClients = 7
-        case spreadCosts = 12
+        case spreadCosts = 8
     }
 
     /// - Parameters:

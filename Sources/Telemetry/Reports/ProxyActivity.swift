@@ -9,7 +9,7 @@ package struct ProxyActivity: Equatable, Sendable {
     /// Totals, which `CONFIG RESETSTAT` keeps.
     package var requestCount = 0
     package var failureCount = 0
-    /// The requests that it has refused itself. Nodes of earlier releases ignore them.
+    /// What it has counted itself. Nodes of earlier releases ignore it.
     package var spreadCosts = SpreadCosts()
 
     package init() {}

@@ -119,23 +119,24 @@ package struct SpreadCosts: Equatable, Sendable {
 }
 
 extension MetricsText {
-    static func addRefusals(_ costs: SpreadCosts, to page: inout MetricsPage) {
+    /// The counters that proxies have too.
+    static func addRequests(_ costs: SpreadCosts, to page: inout MetricsPage) {
         counter(
             "spread_refusals_total", costs, \.refusedCount,
             "Requests that a spread rule has made impossible.", to: &page)
-    }
-
-    static func add(_ costs: SpreadCosts, to page: inout MetricsPage) {
-        addRefusals(costs, to: &page)
         counter(
             "spread_atomic_requests_total", costs, \.requestCount,
             "Atomic requests across shards, by spread rule.", to: &page)
         counter(
             "spread_atomic_keys_total", costs, \.keyCount, "Spread keys of those requests.",
             to: &page)
+    }
+
+    static func add(_ costs: SpreadCosts, to page: inout MetricsPage) {
+        addRequests(costs, to: &page)
         counter(
             "spread_borrowed_bytes_total", costs, \.byteCount,
-            "Values that the home shard has borrowed for them.", to: &page)
+            "Values that the home shard has borrowed, by spread rule.", to: &page)
         page.gauge(
             "spread_stalled_seconds", costs.stall?.seconds ?? 0,
             "Time without progress of a stalled move; 0 unless the node leads the home shard.")
