@@ -22,6 +22,14 @@ package struct LongRequest: Sendable {
     var sentByteCount = 0
 }
 
+extension Shard {
+    /// Whether a long request is on its way into the log, and the log advances.
+    func isCommittingParts(now: Instant) -> Bool {
+        guard longRequest != nil, let oldest = oldestProposed else { return false }
+        return now.milliseconds(since: oldest.proposedAt) < raft.settings.electionMilliseconds
+    }
+}
+
 extension Replicas {
     /// Whether a request of so many bytes reaches the log in parts: each replica must be able to put them together.
     @inline(__always)

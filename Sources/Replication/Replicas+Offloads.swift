@@ -234,9 +234,13 @@ extension Replicas {
         shard(of: slot).map { shards[$0].offload != nil } ?? false
     }
 
-    /// The shards whose requests queue for the ``WorkWindow``. They may take long, and must not time out meanwhile.
+    /// The shards whose requests queue for the ``WorkWindow``, or that are committing the parts of a ``LongRequest``. They may take
+    /// long, and must not time out meanwhile.
     package func congestedShards(now: Instant) -> [GroupID] {
-        roster.due.filter { shards[$0].window.isCongested(now: now) }.map { shards[$0].group }
+        roster.due.filter {
+            shards[$0].window.isCongested(now: now) || shards[$0].isCommittingParts(now: now)
+        }
+        .map { shards[$0].group }
     }
 
     /// Whether a request may be unanswered only because a worker has held up the shard's log.

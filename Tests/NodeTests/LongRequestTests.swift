@@ -5,6 +5,7 @@ import Topology
 
 @testable import Node
 @testable import NodeProtocol
+@testable import Replication
 @testable import ShardState
 
 @Suite("Long requests") struct LongRequestTests {
@@ -32,6 +33,29 @@ import Topology
         let rig = try ClusterRig { _, settings in settings.partByteCount = 100 }
         rig.link(featureVersion: featureVersion)
         return rig
+    }
+
+    @Test(
+        "time out on the client's node only if their parts stop committing",
+        arguments: [true, false])
+    func slowCommits(isCommitting: Bool) throws {
+        let rig = try ClusterRig { _, settings in
+            (settings.partByteCount, settings.unknownMilliseconds) = (100, 600)
+        }
+        rig.link()
+        let client = rig.connect(1, .plain)
+        rig.receive([["SET", "k", String(repeating: Self.value, count: 8)]], on: client)
+        for step in 0..<40 {
+            // One node's disk works at a time, so a step commits only a few of the 160 parts.
+            rig.busyWALs = [0, 1, 2].filter { !isCommitting || $0 != step % 3 }
+            rig.advance(milliseconds: 50)
+        }
+        try require(rig.take(client).hasPrefix("-UNCERTAIN") != isCommitting)
+        guard isCommitting else { return }
+        try require(rig.withReplica(on: 0) { $0.replicas.shards[$1].longRequest != nil } == true)
+        rig.busyWALs = []
+        rig.settle()
+        expect(rig.take(client), equals: "+OK\r\n")
     }
 
     @Test("let other clients' writes go first") func others() throws {
