@@ -1,4 +1,4 @@
-"""Short runs of tools/partitions with a rolling upgrade, and with corrupted files. Needs root."""
+"""Short runs of tools/partitions with a rolling upgrade, with corrupted files, and with the loss of a site. Needs root."""
 import concurrent.futures
 import random
 import sys
@@ -7,7 +7,7 @@ import pytest
 from harness import ROOT, Skip, folder
 
 sys.path.append(str(ROOT / "tools/lib"))
-from partitions import upgrade, world  # noqa: E402
+from partitions import second_site, upgrade, world  # noqa: E402
 from partitions.corruption import NEWEST, Outcome  # noqa: E402
 from partitions.faults import FAULTS  # noqa: E402
 from partitions.report import Report  # noqa: E402
@@ -65,3 +65,14 @@ def corrupt():
 
 def test_corrupt_files_of_a_minority_lose_nothing_and_are_rebuilt():
     assert isolated(corrupt) >= {("snapshot", Outcome.QUARANTINED), (NEWEST, Outcome.QUARANTINED), ("identity", Outcome.REFUSED)}
+
+
+def lose_a_site():
+    with folder() as path:
+        return second_site.drill(path)
+
+
+def test_a_second_site_takes_over_and_loses_only_what_it_had_missed():
+    outcome = isolated(lose_a_site)
+    assert not outcome.violations
+    assert 0 < outcome.retrieved_count == outcome.lost_count < outcome.acknowledged_count

@@ -16,6 +16,7 @@ from partitions.network import CLIENTS, address_of, command_on, inside, zone_of
 
 CLUSTER_PORT, PLAIN_PORT, PEER_PORT, ADMIN_PORT = 7000, 6379, 17000, 7080
 WELL_SECONDS = 90
+SECRET = "0123456789abcdef"
 LED = re.compile(rb'^martlet_replication_lag_entries{.*shard="(\d+)"', re.MULTILINE)
 
 
@@ -115,7 +116,8 @@ class Martlet:
     # Whether a node that reaches no majority stops to lead.
     needs_majority = True
 
-    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False, has_zones=False, program=MARTLET):
+    def __init__(self, hosts, durability, moves_copies=False, allows_debug=False, has_zones=False, program=MARTLET,
+                 options_of=lambda number: []):
         self.hosts, self.shards_per_node = hosts, 3
         # Short waits, so that copies move within a run: also those of a node that another fault keeps away.
         copies = ["--cluster.replicas", 3, "--cluster.join-delay", "1s", "--cluster.leave-delay", "1s",
@@ -127,10 +129,11 @@ class Martlet:
                 program, "serve", "--insecure", "--node.name", f"node-{host.number}", "--node.data-dir", "data",
                 "--listen.cluster", f"{address}:{CLUSTER_PORT}", "--listen.plain", f"{address}:{PLAIN_PORT}",
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
-                "--cluster.secret", "0123456789abcdef", "--cluster.seeds", seeds,
+                "--cluster.secret", SECRET, "--cluster.seeds", seeds,
                 *(copies if moves_copies else ["--cluster.replicas", min(len(hosts), 7)]), "--durability", durability,
                 *(["--node.zone", zone_of(host.number)] if has_zones else []),
                 *(["--security.debug-commands=true"] if allows_debug else []),
+                *options_of(host.number),
                 # So small that old files are used again, and snapshots taken, within a minute.
                 "--journal.segment-size", "1mb", "--journal.snapshot-after", "1mb"])]
 
