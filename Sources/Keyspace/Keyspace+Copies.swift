@@ -21,6 +21,7 @@ extension Keyspace {
         willChange(entry, .removal)
         let deadline = entry.deadline
         tables[source.table].remove(entry, hash: source.hash, secret: hashSecret)
+        if recentRemovals != nil { noteRemoval(of: source.hash) }
         expiries.remove(entry)
         count(entry, by: -1)
         byteCount -= Self.accountedByteCount(entry)

@@ -78,6 +78,8 @@ package struct Keyspace: ~Copyable {
     var undoLog = Box<UndoLog>()
     /// Set while changes are recorded. Every mutator that a command reaches must record its inverse.
     var undo: UndoRecorder?
+    /// Set by ``markRemovals(seed:)``.
+    var recentRemovals: RecentRemovals?
 
     /// An empty keyspace.
     ///
@@ -112,7 +114,7 @@ package struct Keyspace: ~Copyable {
             timedCount: timedCount, kept: kept, captures: captures, indexes: indexes.take())
         if let undo { undo.value.didFlush(removed) } else { release(removed) }
         expiries.removeAll()
-        defragmenter = Defragmenter()
+        (defragmenter, recentRemovals) = (Defragmenter(), nil)
         keyCount = 0
         (leaseCount, timedCount) = (0, 0)
         kept = (0, 0)
@@ -331,6 +333,7 @@ package struct Keyspace: ~Copyable {
 
     mutating func unlink(_ entry: Entry, table: Int, hash: UInt64) {
         if let undo { recordRemoval(of: entry, in: undo) }
+        if recentRemovals != nil { noteRemoval(of: hash) }
         willChange(entry, .removal)
         tables[table].remove(entry, hash: hash, secret: hashSecret)
         expiries.remove(entry)
@@ -425,7 +428,7 @@ package struct Keyspace: ~Copyable {
         }
         buryDetached()
         walk = SnapshotWalk()
-        defragmenter = Defragmenter()
+        (defragmenter, recentRemovals) = (Defragmenter(), nil)
         swap(&tables, &other.tables)
         swap(&expiries, &other.expiries)
         hashSecret = other.hashSecret

@@ -132,8 +132,14 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case chainOutlivesDetour
     /// A move's window advances before its last key has moved.
     case windowAdvancesEarly
-    /// WATCH ignores a borrowed key's version at its owner.
+    /// WATCH across shards ignores a key's version at its owner.
     case watchIgnoresOwner
+    /// A shipped transaction commits although one whose trial run it has seen does not.
+    case predecessorIgnored
+    /// A new leader of the home shard aborts the shipped transactions that its predecessor has committed.
+    case decisionLostInFailover
+    /// A read-only transaction across shards accepts keys that have changed since it read them.
+    case readNotValidated
     /// A move's destination doesn't continue the source's fencing tokens.
     case moveDropsTokens
     /// A key's notifications don't wait for those of the shard that had it before.

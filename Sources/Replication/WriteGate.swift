@@ -44,6 +44,8 @@ package struct WriteGate: Equatable, Sendable {
             services.executor.table.heard[row].message == nil
         else { return false }
         if services.executor.table.isTransaction(row) {
+            // Its writes may all be at their owners.
+            if TransactionDecision(in: request) != nil { return true }
             var frame = RequestFrame()
             for position in TransactionRequest.queued(in: request) ?? 0..<0 {
                 let word = request[position]

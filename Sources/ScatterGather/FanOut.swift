@@ -14,6 +14,8 @@ package struct FanOut {
         case asOrdinaryKey([UInt8], keyIndex: Int, at: KeyLocation)
         /// The command must find each spread key on exactly one shard.
         indirect case whileKeysMove(SpreadSweep)
+        /// The keys of a read-only transaction may change between its owners' replies.
+        indirect case afterConflict(ValidatedRead)
     }
 
     let ticket: ReplyTicket
@@ -38,7 +40,7 @@ package struct FanOut {
         switch retry {
         case .afterShardSplit(_, _, let database): database
         case .asOrdinaryKey(_, _, let location): location.database
-        case .whileKeysMove: .whole(0)
+        case .whileKeysMove, .afterConflict: .whole(0)
         case nil: .sharded
         }
     }
@@ -95,10 +97,12 @@ package struct FanOut {
     }
 
     func answer(merging replies: SubrequestReplies, using services: inout LoopServices) {
-        if case .watch(let keys, let location) = merger, replies.error(isWrite: false) == nil,
+        if case .watch(let groups) = merger, replies.error(isWrite: false) == nil,
             let index = services.connections.session(client)
         {
-            services.connections[index].transaction.watch(keys, at: location, replies.string.span)
+            for ((keys, location), answer) in zip(groups, replies.strings) {
+                services.connections[index].transaction.watch(keys, at: location, answer.span)
+            }
             services.connections.recount(index)
         }
         answer(using: &services) { merger.write(replies, into: &$0) }
@@ -116,10 +120,14 @@ package struct FanOut {
 
     // MARK: Retries
 
-    /// What follows a round of a ``SpreadSweep``; `nil` for any other command.
-    mutating func sweepStep(
+    /// What follows a round of a ``SpreadSweep`` or a ``ValidatedRead``; `nil` for any other command.
+    mutating func step(
         after replies: SubrequestReplies, now: Instant, using services: inout LoopServices
-    ) -> SpreadSweep.Step? {
+    ) -> RoundStep? {
+        if case .afterConflict(var read) = retry {
+            defer { retry = .afterConflict(read) }
+            return read.step(after: replies, services)
+        }
         guard case .whileKeysMove(var sweep) = retry else { return nil }
         defer { retry = .whileKeysMove(sweep) }
         return sweep.step(after: replies, merger, now: now, using: &services)

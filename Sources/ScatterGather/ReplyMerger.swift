@@ -24,8 +24,8 @@ package enum ReplyMerger {
     case page(ClosedRange<SlotID>)
     /// A page of a ``SpreadScan``.
     case spreadPage(hashSecret: UInt64)
-    /// `OK`: the connection watches these keys from now on.
-    case watch([[UInt8]], at: KeyLocation)
+    /// `OK`: the connection watches each subrequest's keys from now on.
+    case watch([(keys: [[UInt8]], location: KeyLocation)])
     /// The only reply, as it is.
     case same
     /// The replies go to the continuation of the step that asked for them.

@@ -244,7 +244,7 @@ package struct ScatterGather: ~Copyable {
         switch replies.content.take() {
         case nil: return nil
         case .lastRound(var fanOut, let gathered):
-            switch fanOut.sweepStep(after: gathered, now: now.boot, using: &services) {
+            switch fanOut.step(after: gathered, now: now.boot, using: &services) {
             case .ask(let plan): return scatter(plan, for: fanOut, now: now, using: &services)
             case .answer(let merger, let results):
                 fanOut.answer(using: &services) { merger.write(results, into: &$0) }

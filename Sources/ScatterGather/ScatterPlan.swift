@@ -127,6 +127,25 @@ package struct ScatterPlan {
         locations.append(location)
     }
 
+    mutating func add(encoded request: [UInt8], at location: KeyLocation) {
+        requests += request
+        locations.append(location)
+    }
+
+    /// `WATCH` as one request for each slot, so that no key has to be borrowed for it.
+    package static func watch(_ keys: SortedMap<SlotID, [[UInt8]]>, in database: DatabaseID) -> Self
+    {
+        let groups = keys.map { (keys: $1, location: KeyLocation(slot: $0, database: database)) }
+        var plan = Self([], .watch(groups))
+        for (keys, location) in groups {
+            var slot: [UInt8] = []
+            slot.append(littleEndian: location.slot.rawValue)
+            plan.add(
+                [Array(TransactionRequest.Name.watch.rawValue.utf8), slot] + keys, at: location)
+        }
+        return plan
+    }
+
     consuming func reusingCarrier() -> Self {
         reusesCarrier = true
         return self

@@ -10,14 +10,6 @@ import Topology
 /// Invariant: the command succeeds only if no key changed shards while its parts ran. The hold makes that likely, and its two
 /// tokens prove it.
 package struct SpreadSweep {
-    enum Step {
-        case ask(ScatterPlan)
-        case answer(ReplyMerger, SubrequestReplies)
-        case fail(String)
-        /// The rest of a flush, which needs no hold.
-        case finish(PartitionStep)
-    }
-
     private enum Phase {
         case holding
         /// Only for `SCAN`: asks for the shards' sizes.
@@ -61,12 +53,12 @@ package struct SpreadSweep {
     mutating func step(
         after replies: SubrequestReplies, _ merger: ReplyMerger, now: Instant,
         using services: inout LoopServices
-    ) -> Step {
+    ) -> RoundStep {
         let error = replies.error(isWrite: false)
         switch phase {
         case .holding:
             if let error { return Self.isTransient(error) ? startAgain() : fail(error) }
-            (token, heldAt) = (replies.string, now)
+            (token, heldAt) = (replies.output, now)
             shards = services.cluster.shardSlots.map {
                 KeyLocation(slot: $0, database: SpreadRules.database)
             }
@@ -97,7 +89,7 @@ package struct SpreadSweep {
                 return attemptCount == 1 ? .answer(merger, results) : fail(lasting)
             }
             if let error { return fail(error) }
-            if errors.isEmpty, replies.string == token,
+            if errors.isEmpty, replies.output == token,
                 shards.count == services.cluster.shardSlots.count
             {
                 guard hasFlushed else { return .answer(merger, results) }
@@ -124,7 +116,7 @@ package struct SpreadSweep {
         }
     }
 
-    private mutating func startAgain() -> Step {
+    private mutating func startAgain() -> RoundStep {
         guard attemptCount < Self.attemptLimit else {
             return fail(CommandError.outOfCustody.text)
         }
@@ -132,7 +124,7 @@ package struct SpreadSweep {
         return .ask(hold)
     }
 
-    private func fail(_ error: String) -> Step {
+    private func fail(_ error: String) -> RoundStep {
         .fail(hasFlushed ? CommandError.partlyDone.text : error)
     }
 

@@ -271,6 +271,9 @@ extension CommandExecutor {
         guard let body = table.bodies[row].write else {
             preconditionFailure("a write without a body")
         }
+        guard context.shipping != .trial else {
+            return try machine.write(body, request, isHeard: false, &context, &reply)
+        }
         let (database, inlineWork) = (context.database, context.inlineWork)
         defer { context.inlineWork = inlineWork }
         if table.rows[row].indexUse == .drops {

@@ -73,19 +73,27 @@ struct CausalCut {
         let lent = Set(own.filter { $0.kind == .lend }.map(\.loan))
         let frozen = Dictionary(grouping: unsettled) { $0.loan }
         var taken: [UInt64: Set<SlotID>] = [:]
+        var opened: Set<UInt64> = []
         for step in includedSteps(of: home) {
+            let isOfOwner = step.slots.contains { slot in
+                slots.contains { $0.contains(slot.rawValue) }
+            }
             let lacksCause: Bool
-            if step.kind == .take {
+            if step.kind == .open {
+                opened.insert(step.loan)
+                lacksCause = step.sourceIndex > last && isOfOwner
+            } else if step.kind == .take {
                 if frozen[step.loan] != nil { taken[step.loan, default: []].formUnion(step.slots) }
                 lacksCause =
-                    step.sourceIndex >= last && !lent.contains(step.loan)
-                    && step.slots.contains { slot in slots.contains { $0.contains(slot.rawValue) } }
+                    step.sourceIndex >= last && !lent.contains(step.loan) && isOfOwner
             } else {
                 // A key that was never taken is released by a `void`, which can follow the `forget`.
-                lacksCause = frozen[step.loan, default: []].contains {
-                    (taken[step.loan]?.contains($0.slot) ?? true)
-                        && (step.slots.isEmpty || step.slots.contains($0.slot))
-                }
+                lacksCause =
+                    step.kind == .forget
+                    && frozen[step.loan, default: []].contains {
+                        (opened.contains(step.loan) || taken[step.loan]?.contains($0.slot) ?? true)
+                            && (step.slots.isEmpty || step.slots.contains($0.slot))
+                    }
             }
             if lacksCause { early.append(Entry(group: home, index: step.index)) }
         }
@@ -99,7 +107,7 @@ struct CausalCut {
         for owner in histories.map(\.group) where owner != home {
             for step in steps[owner] ?? [] {
                 let entry = Entry(group: owner, index: step.index)
-                if step.kind == .return {
+                if step.kind == .return || step.kind == .commit {
                     dependencies.append((entry, Entry(group: home, index: step.sourceIndex)))
                     // A repetition can be logged after the `forget`.
                     guard !returned[step.loan, default: []].isSuperset(of: step.slots) else {
@@ -107,11 +115,12 @@ struct CausalCut {
                     }
                     returned[step.loan, default: []].formUnion(step.slots)
                 }
-                let kind: KeyLoanStep = step.kind == .lend ? .take : .forget
+                let kind: KeyLoanStep =
+                    step.kind == .lend ? .take : step.kind == .prepare ? .open : .forget
                 // A `forget` with keys covers only the owners that have answered.
                 let effect = atHome[step.loan]?.first {
                     $0.kind == kind
-                        && (kind == .take || $0.slots.isEmpty
+                        && (kind != .forget || $0.slots.isEmpty
                             || !Set($0.slots).isDisjoint(with: step.slots))
                 }
                 if let effect {

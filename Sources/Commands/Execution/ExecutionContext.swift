@@ -39,6 +39,8 @@ package struct ExecutionContext: Sendable {
     package var isReplyKept = false
     /// Whether the shard has ever had spread rules, so that a value of database 0 may have times of another shard's clock.
     package var hasHadRules = false
+    /// Set while an owner runs a command of a transaction across shards.
+    package var shipping: ShippedRun?
     package var streamNodeSize = StreamNodeSize.standard
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
@@ -150,6 +152,13 @@ package struct ExecutionContext: Sendable {
         report.madeByteCount += byteCount
         report.work += byteCount
     }
+}
+
+/// The two runs of a shipped command. Neither checks the custody of its keys, which the loan has settled.
+package enum ShippedRun: Sendable {
+    /// For its reply. A write is rolled back, so nobody hears of it.
+    case trial
+    case commit
 }
 
 /// What a command may know of its shard beside the database.

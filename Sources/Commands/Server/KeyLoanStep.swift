@@ -1,6 +1,6 @@
 import Primitives
 
-/// The requests with which the home shard borrows and moves spread keys (docs/internals/spread.md). Clients can't send them.
+/// The requests with which the home shard borrows and moves spread keys, and ships commands to them (docs/internals/spread.md). Clients can't send them.
 package enum KeyLoanStep: String, CaseIterable, Sendable {
     case begin
     /// Does nothing, but is refused if the shard has no memory for database 0. For a move, it names a slot of the source.
@@ -17,16 +17,35 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     case scan
     /// Raises the shard's last fencing token, and returns it. Keys that don't exist change shards without a loan.
     case handover
+    /// Freezes keys without returning their values, tries the commands on them, and keeps the writes.
+    case prepare
+    /// Records on the home shard that all parts of a loan are prepared.
+    case open
+    /// Executes the prepared writes of committed transactions, and releases the keys.
+    case commit
+    /// Runs reads without freezing their keys. The client's node sends it, and `validate` too.
+    case peek
+    case validate
 
     package var name: String { "LOAN-\(rawValue.uppercased())" }
+
+    /// Whether an owner runs or checks a transaction's commands in it.
+    package var isOfPart: Bool { [.prepare, .commit, .peek, .validate].contains(self) }
+
+    /// Whether only the home shard's leader may send it.
+    package var isOfLeader: Bool { ![.hold, .peek, .validate].contains(self) }
+
+    private var featureVersion: UInt16 {
+        if isOfPart || self == .open { return FeatureVersion.shippedCommands }
+        return self == .handover ? FeatureVersion.windowHandover : FeatureVersion.spreadRules
+    }
 
     package static let rows: [Command] = allCases.map { step in
         Command(
             "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
-            flags: [.read, .hold, .scan].contains(step)
+            flags: [.read, .hold, .scan, .peek, .validate].contains(step)
                 ? .readonly : step == .room ? [.write, .denyOOM] : .write,
-            featureVersion: step == .handover
-                ? FeatureVersion.windowHandover : FeatureVersion.spreadRules,
+            featureVersion: step.featureVersion,
             does: .server(.long), body: .script(.keyLoan(step)))
     }
 }

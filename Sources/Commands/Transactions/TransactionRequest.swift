@@ -10,7 +10,8 @@ import RESP
 /// ```
 /// watch-keys              UInt16 slot · each key
 /// exec-read, exec-write, exec-growing
-///                         UInt16 slot, UInt32 count of watched keys
+///                         UInt16 slot, UInt32 count of watched keys, whose highest bit allows shipping; then a
+///                           `TransactionDecision` or nothing
 ///                         · each watched key behind UInt64 index, UInt8 0 if it was absent, else 1 or 2 (`SpreadWatch`)
 ///                         · each queued command behind a 1, or its reply behind a 2; behind a 3 one that must not
 ///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5;
@@ -46,6 +47,7 @@ package enum TransactionRequest {
         }
     }
 
+    package static var headerByteCount: Int { 6 }
     package static let watchedHeaderByteCount = 9
     package static let deniedHeaderByteCount = 9
 
@@ -55,6 +57,25 @@ package enum TransactionRequest {
         let slot = number(in: request[1], at: 0, as: UInt16.self)
         return slot < SlotID.count ? SlotID(slot) : nil
     }
+
+    /// Whether the home shard may ship its commands to their owners. Only the client's node knows that the client tracks no keys.
+    package static func allowsShipping(_ request: borrowing Request) -> Bool {
+        request.count > 1 && request[1].count == headerByteCount
+            && request[1][headerByteCount - 1] & shippingBit != 0
+    }
+
+    /// Sets that flag in an encoded request. It needs ``FeatureVersion/shippedCommands``.
+    package static func allowShipping(_ request: inout [UInt8]) {
+        // The count of words, the name behind its size, and the header's size take four lines.
+        var (start, lineCount) = (0, 0)
+        while lineCount < 4 {
+            if request[start] == UInt8(ascii: "\n") { lineCount += 1 }
+            start += 1
+        }
+        request[start + headerByteCount - 1] |= shippingBit
+    }
+
+    private static var shippingBit: UInt8 { 0x80 }
 
     // MARK: Watched keys
 
@@ -113,8 +134,9 @@ package enum TransactionRequest {
     }
 
     private static func watchedCount(of request: borrowing Request) -> Int? {
-        guard request.count > 1, request[1].count == 6 else { return nil }
-        let count = Int(number(in: request[1], at: 2, as: UInt32.self))
+        guard request.count > 1, request[1].count >= headerByteCount else { return nil }
+        let count = Int(
+            number(in: request[1], at: 2, as: UInt32.self) & ~(UInt32(shippingBit) << 24))
         return count <= request.count - 2 ? count : nil
     }
 
@@ -134,7 +156,7 @@ package enum TransactionRequest {
         case once(RESPVersion)
         /// A command without which the others don't run; it is run again in its place.
         case condition
-        /// The hash of a command that the user may no longer run, and the error that answers it.
+        /// The hash of a command that doesn't run here, and its reply: the user may no longer run it, or its owner has.
         case denied
 
         /// What a word holds behind its first byte.

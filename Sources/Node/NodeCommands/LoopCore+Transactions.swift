@@ -343,6 +343,11 @@ extension LoopCore {
                 return services.refuse(requester, error)
             }
         }
+        if services.connections[index].transaction.spansSlots,
+            let disposition = execAcrossShards(row: row, of: index, now: now)
+        {
+            return disposition
+        }
         let made = services.connections[index].transaction.takeRequest()
         var frame = RequestFrame()
         guard let location = services.connections[index].transaction.destination,
@@ -373,6 +378,32 @@ extension LoopCore {
         }
         services.connections[index].transaction.end()
         return disposition
+    }
+
+    /// Allows the commands of a transaction with spread keys to be shipped, and runs a read-only one from here.
+    ///
+    /// - Returns: `nil` if the request must go to the home shard.
+    @inline(never)
+    private mutating func execAcrossShards(row: Int, of index: SessionIndex, now: Moment)
+        -> Disposition?
+    {
+        // A tracking client's reads are registered on the home shard, and its invalidations must come with its reply.
+        guard services.cluster.metadata.featureVersion >= FeatureVersion.shippedCommands,
+            !services.connections[index].transaction.hasScript, !subscribers.isTracked(index)
+        else { return nil }
+        var made = services.connections[index].transaction.takeRequest()
+        TransactionRequest.allowShipping(&made)
+        services.connections[index].transaction.putBack(made)
+        guard !services.connections[index].transaction.isWrite else { return nil }
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        var frame = RequestFrame()
+        guard services.executor.parseKept(made.span, into: &frame) != nil,
+            let read = ValidatedRead(
+                Request(bytes: made.span, frame: frame),
+                version: services.connections[index].version, services)
+        else { return nil }
+        services.connections[index].transaction.end()
+        return scatter(read.firstRound, row: row, retry: .afterConflict(read), for: index, now: now)
     }
 
     /// `EXEC` with ``ServerCommands``. It remains the connection's next request, and is retried after each step that waits.
@@ -590,12 +621,14 @@ extension LoopCore {
             return disposition
         }
         guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
-        let keys = (1..<request.count).map { request.copy($0) }
-        var slotWord: [UInt8] = []
-        slotWord.append(littleEndian: slot.rawValue)
-        let words = [Array(TransactionRequest.Name.watch.rawValue.utf8), slotWord] + keys
-        let plan = ScatterPlan(words, at: [location], .watch(keys, at: location))
-        return scatter(plan, row: row, for: index, now: now)
+        var keys = SortedMap<SlotID, [[UInt8]]>()
+        for position in 1..<request.count {
+            let own =
+                services.cluster.spreads(database)
+                ? services.cluster.spreadRules.slot(of: request[position]) : slot
+            keys[own, default: []].append(request.copy(position))
+        }
+        return scatter(.watch(keys, in: database), row: row, for: index, now: now)
     }
 }
 

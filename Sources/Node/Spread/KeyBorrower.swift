@@ -11,11 +11,15 @@ import Topology
 /// - A key is in at most one loan that is not yet returned.
 /// - Once `take` is sent, only the closed ledger decides what the owners get back.
 /// - A key's `forget` follows its acknowledged `return`, and precedes its next `take`.
+/// - The same holds for `open`, `commit` and the loan's decisions.
 struct KeyBorrower {
     enum Call {
         case begin
         case lend(UInt64, keys: [[UInt8]], homeTime: Int64)
         case roomForMove(UInt64, in: GroupID?)
+        case prepare(UInt64, part: Int, SlotID)
+        case open(UInt64)
+        case commit(UInt64, ClosedRange<SlotID>)
         case take(UInt64)
         case close(UInt64)
         case collect(UInt64, keys: [[UInt8]])
@@ -32,6 +36,7 @@ struct KeyBorrower {
     struct Home {
         let rules: SpreadRules
         let slots: ServedSlots
+        let decisions: LoanDecisions
         let time: Int64
         let isPaused: Bool
         let fault: NodeFault?
@@ -40,10 +45,11 @@ struct KeyBorrower {
     typealias Courier = ShardCourier<Call>
 
     private struct Loan {
-        enum Phase { case lending, taking, open, closing, returning, forgetting }
+        enum Phase { case lending, opening, taking, open, closing, returning, forgetting }
 
-        /// Those that no other loan may have.
+        /// The borrowed keys that no other loan may have.
         var keys: NameTable<Void>
+        var round = ShippedRound()
         /// Zero makes it overdue.
         var startedAt: Instant
         var phase = Phase.lending
@@ -62,7 +68,11 @@ struct KeyBorrower {
         /// Whether all owners have lent, and large values are on their way.
         var isReadingPages = false
 
-        var graceMilliseconds: Int { KeyWants.graceMilliseconds(keys.count) }
+        var graceMilliseconds: Int {
+            KeyWants.graceMilliseconds(keys.count + round.keyCount) + round.byteCount / 20_000
+        }
+
+        func holds(_ key: [UInt8]) -> Bool { keys.index(of: key.span) != nil || round.holds(key) }
     }
 
     /// The next loan starts when this one is returned, or after this time.
@@ -106,6 +116,20 @@ struct KeyBorrower {
         guard let lastID else { return nil }
         let oldest = loans.filter { $1.mayBeTaken && $1.phase != .forgetting }.map(\.0).min()
         return LoanProgress(term: term, lastID: lastID, returnedID: oldest.map { $0 - 1 } ?? lastID)
+    }
+
+    func round(of loan: UInt64) -> ShippedRound? { loans[loan]?.round }
+
+    mutating func noteLogged(_ decision: TransactionDecision, as operation: UInt64) {
+        loans[decision.loan]?.round.noteLogged(decision.number, as: operation)
+    }
+
+    /// The loan's `open` is in the log, so its transactions and its `close` may follow in the same entry.
+    mutating func noteOpened(_ id: UInt64, now: Instant) {
+        guard loans[id]?.phase == .opening else { return }
+        if loans[id]?.parcels.isEmpty == true { return endTaking(of: id, isTaken: true, now: now) }
+        loans[id]?.phase = .taking
+        endCall(of: id, dueAt: now)
     }
 
     mutating func takeCalls() -> [(requests: [[[UInt8]]], slot: SlotID, call: Call)] {
@@ -180,26 +204,33 @@ struct KeyBorrower {
             now.milliseconds(since: $1.startedAt) >= patienceMilliseconds + $1.graceMilliseconds
         }
         .map(\.0)
-        var late: [[UInt8]] = []
+        var late: [SlotID] = []
         for call in unanswered {
-            if case .giveBack(let id, let keys, _) = call, overdue.contains(id) {
-                late.append(keys[0])
+            let (id, slot): (UInt64, SlotID)
+            switch call {
+            case .giveBack(let id, let keys, _) where overdue.contains(id):
+                late.append(Self.slot(of: keys[0]))
+                continue
+            case .commit(let id, let slots) where overdue.contains(id):
+                late.append(slots.lowerBound)
+                continue
+            case .lend(let loan, let keys, _): (id, slot) = (loan, Self.slot(of: keys[0]))
+            case .prepare(let loan, _, let owner): (id, slot) = (loan, owner)
+            default: continue
             }
-            guard case .lend(let id, let keys, _) = call, let loan = loans[id],
-                loan.phase == .lending
-            else { continue }
+            guard let loan = loans[id], loan.phase == .lending else { continue }
             if overdue.contains(id), !loan.isReadingPages {
                 patienceMilliseconds = min(2 * patienceMilliseconds, Self.patience.upperBound)
-            } else if isReachable(Self.slot(of: keys[0])) {
+            } else if isReachable(slot) {
                 continue
             }
-            late.append(keys[0])
+            late.append(slot)
             beginReturn(of: id, now: now)
             loans[id]?.startedAt = .zero
         }
         for id in overdue {
             guard let loan = loans[id], loan.phase == .returning else { continue }
-            late += loan.remaining
+            late += loan.remaining.map(Self.slot)
             guard !loan.returned.isEmpty else { continue }
             loans[id]?.returned = []
             loans[id]?.callCount += 1
@@ -208,8 +239,8 @@ struct KeyBorrower {
                 .forgetReturned(id, keys: loan.returned))
         }
         lateOwners = []
-        for key in late {
-            guard let owner = cluster.metadata.shard(of: Self.slot(of: key)),
+        for slot in late {
+            guard let owner = cluster.metadata.shard(of: slot),
                 !lateOwners.contains(owner)
             else { continue }
             lateOwners.append(owner)
@@ -219,22 +250,31 @@ struct KeyBorrower {
     private mutating func start(
         _ id: UInt64, _ cluster: borrowing ClusterView, now: Instant, isReachable: (SlotID) -> Bool
     ) {
-        var keys = NameTable<Void>()
-        let busy = loans.values.filter { $0.phase != .forgetting }.map(\.keys)
+        var (keys, round) = (NameTable<Void>(), ShippedRound())
+        let busy = loans.values.filter { $0.phase != .forgetting }
         let (lateOwners, table) = (lateOwners, cluster.metadata.slotTable)
-        func isAvailable(_ key: [UInt8]) -> Bool {
-            let slot = Self.slot(of: key)
-            return busy.allSatisfy { $0.index(of: key.span) == nil } && isReachable(slot)
-                && !lateOwners.contains(table.range(of: slot)?.shard ?? .metadata)
+        func isFree(_ key: [UInt8]) -> Bool { !busy.contains { $0.holds(key) } }
+        func isPrompt(_ slot: SlotID) -> Bool {
+            isReachable(slot) && !lateOwners.contains(table.range(of: slot)?.shard ?? .metadata)
         }
-        let takesMore = wants.assign(to: id, keys: &keys, isAvailable: isAvailable)
-        if !keys.isEmpty { mover.noteLoanForClient(now: now) }
+        func isAvailable(_ key: [UInt8]) -> Bool { isFree(key) && isPrompt(Self.slot(of: key)) }
+        let takesMore = wants.assign(to: id, keys: &keys, round: &round) { want in
+            want.keys.allSatisfy(isAvailable)
+                && (want.plan?.parts ?? []).allSatisfy {
+                    isPrompt($0.slots.lowerBound) && (busy.isEmpty || $0.keys.allSatisfy(isFree))
+                }
+        }
+        if !keys.isEmpty || !round.isEmpty { mover.noteLoanForClient(now: now) }
         var batch = takesMore && !home.isPaused ? mover.batch(now: now) : []
-        if !batch.allSatisfy(isAvailable) { batch = [] }
+        if !batch.allSatisfy({ isAvailable($0) && !round.holds($0) }) { batch = [] }
         for key in batch { keys.insert(key.span, ()) }
-        guard !keys.isEmpty else { return }
+        guard !keys.isEmpty || !round.isEmpty else { return }
         lastID = id
-        var loan = Loan(keys: keys, startedAt: now)
+        round.seal()
+        var loan = Loan(keys: keys, round: round, startedAt: now)
+        let sentBefore = outgoing.count
+        sendParts(of: &loan.round, in: id)
+        loan.callCount = outgoing.count - sentBefore
         if !batch.isEmpty {
             mover.beginBatch()
             loan.batch = (mover.round, batch.count)
@@ -276,21 +316,33 @@ struct KeyBorrower {
                     [KeyLoanRequest(.read, id: id, number: 1, names: part)],
                     to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
             }
+        case .lending where loan.round.hasUnsentParts:
+            loan.isReadingPages = true
+            wants.noteTransfer(of: id, now: now)
+            sendParts(of: &loan.round, in: id)
         case .lending:
-            guard !loans.contains(where: { $1.phase == .forgetting }) else { return }
-            (loan.phase, loan.mayBeTaken) = (.taking, true)
+            guard loan.keys.isEmpty || !loans.contains(where: { $1.phase == .forgetting }) else {
+                return
+            }
+            (loan.phase, loan.mayBeTaken) = (loan.round.isEmpty ? .taking : .opening, true)
             if now.milliseconds(since: loan.startedAt) < Self.patience.lowerBound {
                 patienceMilliseconds = Self.patience.lowerBound
             }
-            sendTakes(of: &loan.parcels, in: id)
+            if loan.round.isEmpty {
+                sendTakes(of: &loan.parcels, in: id)
+            } else {
+                let open = words(KeyLoanRequest(.open, id: id), loan.round.preparedRanges)
+                outgoing.append(([open], SpreadRules.homeSlot, .open(id)))
+            }
         case .taking: sendTakes(of: &loan.parcels, in: id)
         case .open where !wants.contains(loan: id) || now >= loan.dueAt,
             .closing where now >= loan.dueAt:
             wants.release(id)
             loan.phase = .closing
             send([KeyLoanRequest(.close, id: id)], .close(id))
-        case .returning where !loan.remaining.isEmpty:
+        case .returning where !loan.remaining.isEmpty || loan.round.hasUncommittedParts:
             guard now >= loan.dueAt else { return }
+            sendCommits(of: &loan.round, in: id, cluster)
             for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
                 if loan.mayBeTaken {
                     send(
@@ -307,14 +359,18 @@ struct KeyBorrower {
             }
             loan.phase = .forgetting
             send([KeyLoanRequest(.forget, id: id)], .forget(id))
-        case .open, .closing, .returning, .forgetting: return
+        case .opening, .open, .closing, .returning, .forgetting: return
         }
         loan.callCount += outgoing.count - sentBefore
         loans[id] = loan
     }
 
     private mutating func beginReturn(of id: UInt64, obstacle: String? = nil, now: Instant) {
-        if loans[id]?.mayBeTaken == false { failBatch(of: id, obstacle, now: now) }
+        if loans[id]?.mayBeTaken == false {
+            failBatch(of: id, obstacle, now: now)
+            // The requests of a loan that was too large must keep that mark.
+            if loans[id]?.byteCount ?? 0 <= KeyLoanRequest.byteLimit { wants.removePlans(in: id) }
+        }
         guard var loan = loans[id] else { return }
         assert(
             loan.phase == (loan.mayBeTaken ? .closing : .lending),
@@ -322,6 +378,7 @@ struct KeyBorrower {
         wants.release(id)
         (loan.phase, loan.callCount, loan.dueAt) = (.returning, 0, now)
         (loan.remaining, loan.parcels) = (loan.keys.items.map(\.name), [])
+        loan.round.beginEnding()
         loans[id] = loan
     }
 
@@ -346,16 +403,34 @@ struct KeyBorrower {
 
     // MARK: Replies
 
-    /// `time` is the home shard's clock.
-    mutating func receive(_ answers: [Courier.Answer], to call: Call, time: Int64, now: Instant) {
+    /// `time` is the home shard's clock, and `decisions` are its ledger's, unless a worker thread has them.
+    mutating func receive(
+        _ answers: [Courier.Answer], to call: Call, time: Int64, decisions: LoanDecisions?,
+        now: Instant
+    ) {
         let retryAt = now.advanced(milliseconds: Self.retryMilliseconds)
         let bytes = answers.last?.bytes
         switch call {
         case .begin:
-            guard let listing = bytes.flatMap({ try? KeyListing(decoding: $0) }) else {
+            guard let listing = bytes.flatMap({ try? KeyListing(decoding: $0) }), let decisions
+            else {
                 return beginAt = retryAt
             }
-            resume(listing)
+            resume(listing, decisions)
+        case .prepare(let id, let part, _):
+            guard loans[id]?.phase == .lending else { return }
+            guard let votes = bytes.flatMap({ try? PartVotes(decoding: $0) }) else {
+                return beginReturn(of: id, now: now)
+            }
+            let memoryError = Self.memoryError(in: answers).map { CommandError($0) }
+            loans[id]?.round.receive(votes, memoryError: memoryError, forPart: part)
+            loans[id]?.callCount -= 1
+        case .open(let id):
+            if bytes != nil { noteOpened(id, now: now) }
+            if loans[id]?.phase == .opening { endTaking(of: id, isTaken: false, now: now) }
+        case .commit(let id, let slots):
+            loans[id]?.round.endCommit(of: slots, isDone: bytes != nil)
+            endCall(of: id, dueAt: bytes == nil ? retryAt : now)
         case .lend(let id, let keys, let sentAt):
             guard loans[id]?.phase == .lending else { return }
             receive(answers, of: keys, in: id, between: sentAt...max(sentAt, time), now: now)
@@ -372,10 +447,7 @@ struct KeyBorrower {
                 wants.noteTransfer(of: id, now: now)
                 return endCall(of: id, dueAt: now)
             }
-            if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
-            let open = Self.openMilliseconds + (loans[id]?.graceMilliseconds ?? 0)
-            endCall(of: id, dueAt: isTaken ? now.advanced(milliseconds: open) : now)
-            loans[id]?.phase = .open
+            endTaking(of: id, isTaken: isTaken, now: now)
         case .close(let id):
             // A key has stayed for its size, or may have, so the scan must find it again.
             if bytes?.isEmpty != true { mover.restartScan() }
@@ -423,14 +495,24 @@ struct KeyBorrower {
         }
     }
 
+    /// Lets the loan's requests run. If it wasn't taken, it closes at once.
+    private mutating func endTaking(of id: UInt64, isTaken: Bool, now: Instant) {
+        if isTaken { wants.open(id) } else { failBatch(of: id, now: now) }
+        let open = Self.openMilliseconds + (loans[id]?.graceMilliseconds ?? 0)
+        endCall(of: id, dueAt: isTaken ? now.advanced(milliseconds: open) : now)
+        loans[id]?.phase = .open
+    }
+
     /// Takes over the loans of earlier leaders, which `begin` has closed.
-    private mutating func resume(_ listing: KeyListing) {
+    private mutating func resume(_ listing: KeyListing, _ decisions: LoanDecisions) {
         lastID = listing.head << KeyLedger.numberBitCount
         var closed = SortedMap<UInt64, [[UInt8]]>()
         for (key, id) in listing.items { closed[id, default: []].append(key) }
+        for id in decisions.loans where closed[id] == nil { closed[id] = [] }
         for (id, keys) in closed {
             loans[id] = Loan(
-                keys: NameTable(keys), startedAt: .zero, phase: .returning, remaining: keys,
+                keys: NameTable(keys), round: ShippedRound(ending: decisions.ranges(of: id)),
+                startedAt: .zero, phase: .returning, remaining: keys,
                 mayBeTaken: true)
         }
     }
@@ -475,6 +557,28 @@ struct KeyBorrower {
 
     // MARK: Requests
 
+    private mutating func sendParts(of round: inout ShippedRound, in id: UInt64) {
+        let room = round.hasWrites ? [words(KeyLoanRequest(.room))] : []
+        for (index, slot, keys, payload) in round.takeParts() {
+            let prepare = words(KeyLoanRequest(.prepare, id: id, names: keys), payload)
+            outgoing.append((room + [prepare], slot, .prepare(id, part: index, slot)))
+        }
+    }
+
+    private mutating func sendCommits(
+        of round: inout ShippedRound, in id: UInt64, _ cluster: borrowing ClusterView
+    ) {
+        var outcome = home.decisions.outcome(of: id)
+        precondition(outcome?.closedAt != 0, "the open loan \(id) is committed")
+        if home.fault == .decisionLostInFailover, round.isEmpty { outcome = nil }
+        let oldest = loans.first { $1.phase == .lending }?.0 ?? (lastID ?? id) + 1
+        for slots in round.takeRanges(by: cluster.metadata.slotTable) {
+            let payload = (outcome ?? LoanDecisions.Outcome()).payload(for: slots)
+            let commit = words(KeyLoanRequest(.commit, id: id, number: oldest), payload)
+            outgoing.append(([commit], slots.lowerBound, .commit(id, slots)))
+        }
+    }
+
     /// Sends the first parcels to the home shard. Copying all of a large loan at once would stall the event loop.
     private mutating func sendTakes(
         of parcels: inout [(keys: [[UInt8]], parcel: KeyParcel)], in id: UInt64
@@ -482,7 +586,7 @@ struct KeyBorrower {
         var (requests, byteCount): ([[[UInt8]]], Int) = ([], 0)
         for (keys, parcel) in parcels {
             guard byteCount < Self.takeByteCount else { break }
-            requests.append(words(KeyLoanRequest(.take, id: id, names: keys), parcel))
+            requests.append(words(KeyLoanRequest(.take, id: id, names: keys), parcel.encoded))
             byteCount += requests[requests.count - 1].reduce(0) { $0 + $1.count }
         }
         parcels.removeFirst(requests.count)
@@ -493,7 +597,7 @@ struct KeyBorrower {
         let request = KeyLoanRequest(.return, id: id, names: Array(keys.prefix(parcel.items.count)))
         outgoing.append(
             (
-                [words(request, parcel)], Self.slot(of: keys[0]),
+                [words(request, parcel.encoded)], Self.slot(of: keys[0]),
                 .giveBack(id, keys: keys, count: parcel.items.count)
             ))
     }
@@ -504,10 +608,10 @@ struct KeyBorrower {
         outgoing.append((requests.map { words($0) }, slot, call))
     }
 
-    private func words(_ request: KeyLoanRequest, _ parcel: KeyParcel? = nil) -> [[UInt8]] {
+    private func words(_ request: KeyLoanRequest, _ payload: [UInt8] = []) -> [[UInt8]] {
         var request = request
         (request.term, request.rulesVersion) = (term, home.rules.version)
-        return request.words(with: parcel)
+        return request.words(payload: payload)
     }
 
     private func goesHome(_ key: [UInt8]) -> Bool {

@@ -17,6 +17,8 @@ struct KeyGate {
     enum Verdict {
         /// ``KeyGate/noteAdmitted(of:on:_:_:)`` must follow, unless the request then has to wait.
         case admit(WriteTerms)
+        /// The same for the remainder of a transaction with shipped commands, which replaces the request.
+        case admitRemainder([UInt8], WriteTerms)
         /// For a request that goes first, or a large loan, without a timeout.
         case giveWay
         case wait
@@ -38,6 +40,8 @@ struct KeyGate {
         case nothing
         case step([[UInt8]])
         case link(sequence: UInt64, fingerprint: UInt64, mayGrow: Bool)
+        case open(loan: UInt64)
+        case decision(TransactionDecision, sequence: UInt64, fingerprint: UInt64)
     }
 
     /// Paces the detours of a command on all keys while two nodes have different rules.
@@ -48,6 +52,7 @@ struct KeyGate {
 
     private var steps: [UnappliedStep] = []
     private var chains = RequestChains()
+    private var shipping = ShippingGate()
     private var note = Note.nothing
     private var waits = SortedMap<SessionIndex, (since: Instant, seenAt: Instant)>()
     /// The sessions in ``KeyWants``, with the home shard. A want outlives a forwarded request that timed out, and the session's next
@@ -150,15 +155,27 @@ struct KeyGate {
 
         let machine = replicas.shards[shard].ownedMachine
         let reference = services.connections.reference(to: session)
-        // A collision only borrows the wrong keys first.
+        let mayShip = ShippingGate.applies(to: request, row, on: machine, services.executor)
+        // A collision only borrows the wrong keys first. But a plan fits only the request and the protocol that it was made for.
         let fingerprint =
-            Keyspace.hash(of: request.bytes.extracting(last: 512)) &+ UInt64(request.bytes.count)
+            Keyspace.hash(of: request.bytes.extracting(last: mayShip ? .max : 512))
+            &+ UInt64(request.bytes.count)
+            &+ UInt64(services.connections[session].version.rawValue) << 56
         let want =
             machine.isHome
             ? borrower?.wants.retry(reference, fingerprint: fingerprint, now: now) : nil
         if let want, !want.isReady {
             if want.isTooLarge { return .refuse(.loanTooLarge) }
             return now < want.transfersUntil ? .giveWay : .wait
+        }
+        if mayShip {
+            guard terms.kind != .chained else { return .giveWay }
+            if let verdict = verdict(
+                onShippable: request, row, want, fingerprint: fingerprint, changing: changing,
+                on: shard, for: requester, &borrower, now: now, replicas, services)
+            {
+                return verdict
+            }
         }
         var ownership = KeyOwnership(
             request, row: row, at: location.slot, on: machine, changing: changing, services.executor
@@ -181,12 +198,9 @@ struct KeyGate {
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
         terms.hasBorrowedKey = ownership.hasBorrowedKey
         if let cause = want?.memoryError {
-            if let error = services.executor.memoryError(row, request, cause: cause),
-                !Self.isRepeatedOnce(
-                    request, row, on: machine, now: replicas.shards[shard].appliedStamp,
-                    services.executor)
+            if let error = Self.refusal(of: request, row, for: cause, on: shard, replicas, services)
             {
-                return .refuse(replicas.memoryRefusal(error, cause: cause))
+                return .refuse(error)
             }
             terms.isMemoryFull = true
         }
@@ -202,6 +216,67 @@ struct KeyGate {
             fingerprint: fingerprint,
             mayGrow: isChainable && !services.executor.isReadOnlyScript(row, request, on: machine))
         return .admit(terms)
+    }
+
+    /// - Returns: `nil` if no command of the transaction is shipped.
+    private mutating func verdict(
+        onShippable request: borrowing Request, _ row: Int, _ want: KeyWants.Want?,
+        fingerprint: UInt64, changing: [NameTable<Void>], on shard: ShardIndex,
+        for requester: Requester, _ borrower: inout KeyBorrower?, now: Instant,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Verdict? {
+        let (session, machine) = (requester.session, replicas.shards[shard].ownedMachine)
+        let step: ShippingGate.Step
+        if let want, let borrower {
+            step = ShippingGate.step(
+                for: request, row, want, on: shard, borrower, replicas, services)
+        } else {
+            step = shipping.plan(
+                request, row, of: session, fingerprint: fingerprint, on: machine, now: now, services
+            )
+        }
+        switch step {
+        case .borrow: return nil
+        case .giveWay: return .giveWay
+        case .requeue:
+            borrower?.wants.release(session)
+            return .wait
+        case .request(let plan):
+            let ownership = KeyOwnership(
+                request, row: row, at: nil, on: machine, plan: plan, services.executor)
+            if let refusal = ownership.refusal { return .refuse(refusal) }
+            guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
+                return .refuse(.loanTooLarge)
+            }
+            borrower?.wants.add(
+                keys, plan: plan, for: services.connections.reference(to: session),
+                fingerprint: fingerprint, now: now)
+            borrowers[session] = shard
+            return .wait
+        case .admit(let admission):
+            let ownership = KeyOwnership(
+                request, row: row, at: nil, on: machine, changing: changing, plan: admission.plan,
+                services.executor)
+            guard !ownership.lacksKeys else {
+                borrower?.wants.remove(session)
+                return .wait
+            }
+            var terms = WriteTerms()
+            terms.hasBorrowedKey = true
+            if let cause = admission.memoryError ?? want?.memoryError,
+                let error = Self.refusal(
+                    of: request, row, for: cause, on: shard, replicas, services)
+            {
+                return .refuse(error)
+            }
+            if admission.plan.isWrite {
+                note = .decision(
+                    admission.decision,
+                    sequence: requester.sequence ?? services.connections[session].replies.next,
+                    fingerprint: fingerprint)
+            }
+            return .admitRemainder(admission.remainder, terms)
+        }
     }
 
     /// Why a request with these keys can't be admitted now. Keys that are missing on the home shard are requested.
@@ -268,13 +343,15 @@ struct KeyGate {
         _ replicas: borrowing Replicas
     ) -> Verdict {
         let machine = replicas.shards[shard].ownedMachine
-        guard !machine.isHome || loan.step == .hold || loan.term == replicas.shards[shard].view.term
+        guard
+            !machine.isHome || !loan.step.isOfLeader
+                || loan.term == replicas.shards[shard].view.term
         else {
             return .refuse(CommandError("TRYAGAIN the home shard has another leader"))
         }
         guard machine.spreadRules.version >= loan.rulesVersion else { return .wait }
         switch loan.step {
-        case .lend, .take, .begin, .close:
+        case .lend, .prepare, .take, .begin, .close:
             guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
             note = .step(
                 loan.step == .begin
@@ -289,7 +366,13 @@ struct KeyGate {
             let isStopped = replicas.shards[shard].view.lacksRoom && machine.ledger.isEmpty
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
-        case .room, .read, .forget, .handover: break
+        case .open: note = .open(loan: loan.id)
+        case .peek, .validate:
+            guard
+                machine.ledger.isEmpty
+                    || !loan.names.contains(where: { machine.custody(of: $0.span) == .frozen })
+            else { return .wait }
+        case .room, .read, .forget, .handover, .commit: break
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan
@@ -298,8 +381,8 @@ struct KeyGate {
 
     /// The request of the last verdict was accepted.
     mutating func noteAdmitted(
-        of session: SessionIndex, on shard: ShardIndex, _ replicas: borrowing Replicas,
-        _ services: borrowing LoopServices
+        of session: SessionIndex, on shard: ShardIndex, _ borrower: inout KeyBorrower?,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) {
         switch exchange(&note, with: .nothing) {
         case .nothing: break
@@ -313,6 +396,13 @@ struct KeyGate {
         case .link(let sequence, let fingerprint, let mayGrow):
             chains.add(
                 sequence, fingerprint: fingerprint, mayGrow: mayGrow,
+                of: services.connections.reference(to: session), on: shard)
+        case .open(let loan): borrower?.noteOpened(loan, now: services.executor.present.boot)
+        case .decision(let decision, let sequence, let fingerprint):
+            borrower?.noteLogged(decision, as: replicas.shards[shard].lastOperation)
+            // It takes a detour if a predecessor fails.
+            chains.add(
+                sequence, fingerprint: fingerprint, mayGrow: false,
                 of: services.connections.reference(to: session), on: shard)
         }
     }
@@ -364,6 +454,7 @@ struct KeyGate {
         nextSweepAt = now.advanced(milliseconds: 1000)
         removeAppliedSteps(replicas)
         waits.removeAll { now.milliseconds(since: $1.seenAt) >= Self.lagMilliseconds }
+        shipping.removeOldDrafts(now: now)
         chains.removeOld(now: now) { services.connections.session($0) != nil }
     }
 
@@ -405,6 +496,19 @@ struct KeyGate {
             withMemoryBelow: batch, now: services.executor.present)
         if replicas.shards[shard].raft.memoryLeft < batch { full.append(services.settings.nodeID) }
         return full.allSatisfy { record.replica(on: $0) != nil }
+    }
+
+    /// The error for a request that needs memory, when an owner of its keys has none.
+    private static func refusal(
+        of request: borrowing Request, _ row: Int, for cause: CommandError, on shard: ShardIndex,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> CommandError? {
+        guard let error = services.executor.memoryError(row, request, cause: cause),
+            !isRepeatedOnce(
+                request, row, on: replicas.shards[shard].ownedMachine,
+                now: replicas.shards[shard].appliedStamp, services.executor)
+        else { return nil }
+        return replicas.memoryRefusal(error, cause: cause)
     }
 
     /// Whether it is a transaction that has run before under its `ONCE`, and so needs no memory.

@@ -3,9 +3,9 @@ import Primitives
 import Sessions
 import ShardState
 
-/// The requests that wait at the home shard for borrowed keys, one per session, in the order of their arrival.
+/// The requests that wait at the home shard for a loan, one per session, in the order of their arrival.
 ///
-/// A waiting request is retried in every turn. One that is no longer retried has timed out or lost its client, and is forgotten.
+/// A waiting request is retried when its state changes, and every 50 ms. One that is no longer retried has timed out or lost its client, and is forgotten.
 struct KeyWants {
     struct Want {
         fileprivate let session: SessionReference
@@ -16,7 +16,13 @@ struct KeyWants {
         /// Until then it doesn't time out, because the values of its large loan keep arriving.
         fileprivate(set) var transfersUntil = Instant.zero
         fileprivate(set) var keys: [[UInt8]]
-        fileprivate var loan: UInt64?
+        /// Of a transaction with shipped commands, whose ``keys`` are only those that it borrows.
+        fileprivate(set) var plan: TransactionPlan?
+        fileprivate(set) var loan: UInt64?
+        /// In its loan's ``ShippedRound``.
+        fileprivate(set) var number: UInt32?
+        /// Whether it was retried since its loan opened.
+        fileprivate var hasReturned = false
         /// Whether its loan is open.
         fileprivate(set) var isReady = false
         /// Whether it was in a loan that turned out too large.
@@ -25,9 +31,14 @@ struct KeyWants {
         fileprivate var isMetered = false
         /// Set if an owner of its keys has no memory left.
         fileprivate(set) var memoryError: CommandError?
+
+        fileprivate var graceMilliseconds: Int {
+            KeyWants.graceMilliseconds(keys.count + (plan?.keys.count ?? 0))
+        }
     }
 
     private static let loanKeyCount = 8192
+    private static let retryMilliseconds = 50
     private static let silenceMilliseconds = 200
     /// How long a step of a large loan may take, and how long all its attempts.
     private static let transferMilliseconds = (step: 2000, total: 60_000)
@@ -45,17 +56,27 @@ struct KeyWants {
         guard let index = wants.index(of: session.index), wants[valueAt: index].session == session,
             wants[valueAt: index].fingerprint == fingerprint
         else { return nil }
-        wants[valueAt: index].seenAt = now
+        (wants[valueAt: index].seenAt, wants[valueAt: index].hasReturned) = (now, true)
         return wants[valueAt: index]
     }
 
+    /// Whether retrying the session's request would be in vain. Each retry parses all of it.
+    func isParked(_ session: SessionIndex, now: Instant) -> Bool {
+        guard let index = wants.index(of: session), !wants[valueAt: index].isReady,
+            !wants[valueAt: index].isTooLarge
+        else { return false }
+        return now.milliseconds(since: wants[valueAt: index].seenAt)
+            < Self.retryMilliseconds + min(250, wants[valueAt: index].graceMilliseconds / 10)
+    }
+
     mutating func add(
-        _ keys: [[UInt8]], for session: SessionReference, fingerprint: UInt64, now: Instant
+        _ keys: [[UInt8]], plan: TransactionPlan? = nil, for session: SessionReference,
+        fingerprint: UInt64, now: Instant
     ) {
         lastOrder += 1
         wants[session.index] = Want(
             session: session, fingerprint: fingerprint, order: lastOrder, addedAt: now, seenAt: now,
-            keys: keys)
+            keys: keys, plan: plan)
     }
 
     /// The keys of a request that may run now, but only once, since it may be admitted again.
@@ -69,42 +90,71 @@ struct KeyWants {
 
     mutating func removeSilent(now: Instant) {
         wants.removeAll {
-            now.milliseconds(since: $1.seenAt) >= Self.silenceMilliseconds
-                + Self.graceMilliseconds($1.keys.count)
+            now.milliseconds(since: $1.seenAt) >= Self.silenceMilliseconds + $1.graceMilliseconds
         }
     }
 
-    /// Gives the oldest requests whose keys are all available to a new loan, and adds their keys.
+    /// Gives the oldest requests that are available to a new loan, and adds their keys and plans. No key is both borrowed and shipped.
     ///
     /// - Returns: Whether the loan may get other keys too.
     mutating func assign(
-        to loan: UInt64, keys: inout NameTable<Void>, isAvailable: ([UInt8]) -> Bool
+        to loan: UInt64, keys: inout NameTable<Void>, round: inout ShippedRound,
+        isAvailable: (Want) -> Bool
     ) -> Bool {
         for index in (0..<wants.count).sorted(by: {
             wants[valueAt: $0].order < wants[valueAt: $1].order
         }) {
             let want = wants[valueAt: index]
-            guard want.loan == nil, !want.isTooLarge, want.keys.allSatisfy(isAvailable) else {
-                continue
-            }
+            guard want.loan == nil, !want.isTooLarge, isAvailable(want) else { continue }
             guard
-                keys.isEmpty || !want.goesAlone && keys.count + want.keys.count <= Self.loanKeyCount
+                keys.isEmpty && round.isEmpty
+                    || !want.goesAlone && want.plan.map(round.hasRoom) != false
+                        && keys.count + want.keys.count <= Self.loanKeyCount
             else { break }
+            guard !want.keys.contains(where: round.holds) else { continue }
+            if let plan = want.plan {
+                guard !round.conflicts(with: plan),
+                    !keys.items.contains(where: { plan.keys.index(of: $0.name.span) != nil })
+                else { continue }
+                wants[valueAt: index].number = round.add(plan, of: want.session.index)
+            }
             for key in want.keys { keys.insert(key.span, ()) }
             (wants[valueAt: index].loan, wants[valueAt: index].memoryError) = (loan, nil)
-            if want.goesAlone { return false }
+            if want.goesAlone || want.plan?.isLarge == true { return false }
         }
         return true
+    }
+
+    func contains(_ session: SessionIndex, as number: UInt32, in loan: UInt64) -> Bool {
+        guard let index = wants.index(of: session) else { return false }
+        return wants[valueAt: index].loan == loan && wants[valueAt: index].number == number
     }
 
     func contains(session: SessionIndex) -> Bool { wants.index(of: session) != nil }
 
     func contains(loan: UInt64) -> Bool { wants.contains { $1.loan == loan } }
 
-    mutating func open(_ loan: UInt64) { change(loan) { $0.isReady = true } }
+    mutating func open(_ loan: UInt64) {
+        change(loan) { ($0.isReady, $0.hasReturned) = (true, false) }
+    }
 
-    /// Returns the loan's remaining requests to the queue.
-    mutating func release(_ loan: UInt64) { change(loan) { ($0.loan, $0.isReady) = (nil, false) } }
+    /// Returns the loan's remaining requests to the queue. A shipped one that has missed its turn is forgotten, because it would hold up
+    /// its successors again.
+    mutating func release(_ loan: UInt64) {
+        wants.removeAll { $1.loan == loan && $1.plan != nil && $1.isReady && !$1.hasReturned }
+        change(loan) { ($0.loan, $0.isReady) = (nil, false) }
+    }
+
+    /// Returns one request to the queue, at its former position.
+    mutating func release(_ session: SessionIndex) {
+        wants[session]?.loan = nil
+        wants[session]?.isReady = false
+    }
+
+    /// Makes the loan's shipped requests plan again: keys may have moved, or their shard may have split.
+    mutating func removePlans(in loan: UInt64) {
+        wants.removeAll { $1.loan == loan && $1.plan != nil }
+    }
 
     /// Another part of a large loan has arrived.
     mutating func noteTransfer(of loan: UInt64, now: Instant) {

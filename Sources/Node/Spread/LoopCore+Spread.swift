@@ -26,11 +26,13 @@ extension LoopCore {
         {
         case .admit(let admitted):
             terms = admitted
-            if admitted.hasBorrowedKey, let keys = borrower?.wants.takeKeysToMeter(of: session) {
-                services.executor.spreadMeter.noteRequest(
-                    for: keys, on: replicas.shards[shard].ownedMachine)
-            }
+            if admitted.hasBorrowedKey { meterBorrowedKeys(of: session, on: shard) }
             return nil
+        case .admitRemainder(let remainder, let terms):
+            meterBorrowedKeys(of: session, on: shard)
+            return execute(
+                remainder: remainder, row, at: location, on: shard, terms: terms, for: requester,
+                now: now)
         case .giveWay: return .wait(.backlog(group))
         case .wait:
             let patience = services.leaderPatience(of: session)
@@ -68,13 +70,41 @@ extension LoopCore {
         switch disposition {
         case .wait?, nil: return
         case .accepted?, .acceptedThenWait?:
-            keyGate.noteAdmitted(of: session, on: shard, replicas, services)
+            keyGate.noteAdmitted(of: session, on: shard, &borrower, replicas, services)
         case .executed?, .executedThenWait?, .refused?, .close?: break
         }
         keyGate.endWait(of: session)
         if shard == replicas.shard(of: SpreadRules.homeSlot) {
             keyGate.endWant(of: session, &borrower)
         }
+    }
+
+    private mutating func execute(
+        remainder: [UInt8], _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        terms: WriteTerms, for requester: Requester, now: Moment
+    ) -> Disposition {
+        var frame = RequestFrame()
+        guard services.executor.parseKept(remainder.span, into: &frame) == row else {
+            preconditionFailure("the remainder of a transaction can't be read")
+        }
+        let request = Request(bytes: remainder.span, frame: frame)
+        let input = Swift.exchange(&services.longInput, with: remainder)
+        let disposition =
+            services.executor.table.rows[row].kind.isWrite
+            ? replicas.write(
+                request, row, at: location, on: shard, terms: terms, for: requester, now: now,
+                using: &services)
+            : replicas.read(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        services.longInput = input
+        leaveGate(disposition, of: requester.session, on: shard)
+        return disposition ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)
+    }
+
+    private mutating func meterBorrowedKeys(of session: SessionIndex, on shard: ShardIndex) {
+        guard let keys = borrower?.wants.takeKeysToMeter(of: session) else { return }
+        services.executor.spreadMeter.noteRequest(
+            for: keys, on: replicas.shards[shard].ownedMachine)
     }
 
     /// Counts a refusal for size, whose error names no rule.
@@ -126,7 +156,8 @@ extension LoopCore {
             let machine = replicas.shards[shard].machine, machine.checksOwnership
         else { return }
         let home = KeyBorrower.Home(
-            rules: machine.spreadRules, slots: machine.slots, time: view.present,
+            rules: machine.spreadRules, slots: machine.slots, decisions: machine.ledger.decisions,
+            time: view.present,
             isPaused: replicas.writeGate.isPaused, fault: services.settings.fault)
         if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
         Self.advance(&borrower, home, courier, now: now, &replicas, services)
@@ -150,6 +181,8 @@ extension LoopCore {
             let shard = replicas.shard(of: SpreadRules.homeSlot)
         else { return }
         let time = replicas.shards[shard].stamp(now: now)
-        borrower?.receive(answers, to: call, time: time, now: now.boot)
+        borrower?.receive(
+            answers, to: call, time: time,
+            decisions: replicas.shards[shard].machine?.ledger.decisions, now: now.boot)
     }
 }

@@ -100,9 +100,9 @@ package final class ShardReplay {
     /// Ends the home shard's loans. No entry may follow.
     package func settleAsHome() -> LoanSettlement { LoanSettlement(home: machine) }
 
-    /// See ``LoanSettlement/settle(owner:)``. No entry may follow.
+    /// See ``LoanSettlement/settle(owner:index:_:)``. No entry may follow.
     package func settle(by settlement: LoanSettlement) throws -> [(loan: UInt64, slot: SlotID)] {
-        try settlement.settle(owner: machine)
+        try settlement.settle(owner: machine, index: applied.index, &services.executor)
     }
 
     /// Passes the bytes of the state's snapshot file to `write`.

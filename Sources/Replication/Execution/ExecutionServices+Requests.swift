@@ -171,12 +171,18 @@ extension ExecutionServices where Self: ~Copyable {
             }
             if executor.continuation.transaction == nil {
                 var needsUndo = false
+                var decision: TransactionDecision?
                 if hasRules {
                     let hasScript = try executor.checkOwnership(
                         executor.table.row(of: .write), request, on: machine, &context)
                     if hasScript { executor.prepareReruns(of: request, on: machine, &context) }
                     needsUndo = isWrite && hasScript && machine.mayLackKeys
                     if try SpreadWatch.peek(request, on: machine, &context, &writer) { return }
+                    decision = TransactionDecision(in: request)
+                    if let decision, endsShipped(by: decision, isWrite: isWrite, machine, &context)
+                    {
+                        return
+                    }
                 } else if comparesWatched {
                     let peek =
                         settings.fault == .onceLookedUpEarly
@@ -186,6 +192,7 @@ extension ExecutionServices where Self: ~Copyable {
                 // A repeated `ONCE` has got its replies by now.
                 if let refusal { throw refusal }
                 try checkConditions(queued, of: request, on: machine, &context)
+                if isWrite, let decision { machine.commit(decision) }
                 if needsUndo { executor.beginTransactionUndo(on: machine, context) }
             }
             guard let once = try OnceCommand(of: request) else {
@@ -195,6 +202,20 @@ extension ExecutionServices where Self: ~Copyable {
         } catch {
             writer.error(error.text)
         }
+    }
+
+    /// Ends a transaction whose owners have aborted it, or must vote again.
+    @inline(never)
+    private mutating func endsShipped(
+        by decision: TransactionDecision, isWrite: Bool, _ machine: ReplicatedState,
+        _ context: inout ExecutionContext
+    ) -> Bool {
+        guard !isWrite || machine.ledger.decisions.permits(decision) else {
+            (machine.discovery, context.report.wait) = (KeyDiscovery(), .detour)
+            return true
+        }
+        if decision.isAborted { writer.nullArray() }
+        return decision.isAborted
     }
 
     /// Runs the commands and keeps their replies. A replica without the client writes the same ones.

@@ -49,6 +49,13 @@ package struct SubrequestReplies {
         }
     }
 
+    /// The contents of replies that are bulk strings.
+    package var strings: [[UInt8]] {
+        replies.map {
+            Array(output[Self.body(of: output, at: $0.lowerBound)..<$0.upperBound].dropLast(2))
+        }
+    }
+
     package var count: Int { replies.count }
 
     /// Whether their session has met no failure, and holds no large buffers.
@@ -107,9 +114,6 @@ package struct SubrequestReplies {
         let digits = output[Self.body(of: output, at: start)..<end - 2]
         return (UInt64(String(decoding: digits, as: UTF8.self)) ?? 0, [UInt8](output[end...]))
     }
-
-    /// The bytes of the only reply, a string.
-    package var string: [UInt8] { [UInt8](output[Self.body(of: output, at: 0)..<output.count - 2]) }
 
     // MARK: Replies, as this node writes them
 

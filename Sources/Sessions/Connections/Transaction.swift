@@ -21,6 +21,8 @@ package struct Transaction: Sendable {
     package var hasScript = false
     /// Whether it begins with `ONCE`.
     package private(set) var isOnce = false
+    /// Whether its watched keys and commands are in several slots.
+    package private(set) var spansSlots = false
     /// The widest flush that is queued, for the log.
     package var flush: SessionCommand?
     /// Where all of the keys are; `nil` while there is none.
@@ -133,17 +135,19 @@ package struct Transaction: Sendable {
         add(location)
     }
 
-    /// Only spread keys may differ in their slots. The home shard borrows them.
+    /// Only spread keys may differ in their slots. The home shard coordinates them.
     @inline(always)
     private mutating func add(_ other: KeyLocation) {
         guard let slot = location?.slot else { return location = other }
-        if slot != other.slot { location?.slot = SpreadRules.homeSlot }
+        guard slot != other.slot else { return }
+        location?.slot = SpreadRules.homeSlot
+        spansSlots = true
     }
 
     package mutating func unwatch() {
         watched = []
         watchedCount = 0
-        location = nil
+        (location, spansSlots) = (nil, false)
     }
 
     // MARK: Queued commands

@@ -22,7 +22,11 @@ extension CommandExecutor {
         switch command {
         case .scripts: try StoreRequests.scripts(request, &machine.scripts, lua, context, &reply)
         case .keyLoan(let step):
-            reply.bulk(try KeyLoanExecution.run(step, request, on: machine, &context))
+            if step.isOfPart {
+                try PartExecution(on: machine).run(step, request, &context, &self, into: &reply)
+            } else {
+                reply.bulk(try KeyLoanExecution.run(step, request, on: machine, &context))
+            }
             machine.releaseNotifications(in: context.database, work: &workInTurn)
         case .capture(let step):
             reply.bulk(try CaptureStep(step, request).run(on: machine, now: context.now))

@@ -55,6 +55,7 @@ package struct ShardHead: ~Copyable {
     static let spreadRulesMark: UInt8 = 2
     static let capturesMark: UInt8 = 3
     static let clockLeadMark: UInt8 = 4
+    static let shippedCommandsMark: UInt8 = 5
 
     package static func scripts(
         in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16

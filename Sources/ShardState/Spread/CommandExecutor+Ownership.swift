@@ -15,7 +15,9 @@ extension CommandExecutor {
         _ context: inout ExecutionContext
     ) throws(CommandError) -> Bool {
         context.hasHadRules = true
-        guard !isPlainlyOwned(row, request, on: machine, in: context.database) else { return false }
+        guard context.shipping == nil,
+            !isPlainlyOwned(row, request, on: machine, in: context.database)
+        else { return false }
         let ownership = KeyOwnership(
             request, row: row, at: context.slot, isInScript: context.isInScript, on: machine, self)
         let isOutdated =

@@ -1,7 +1,8 @@
 import Keyspace
 import Primitives
 
-/// A shard's replicated record of loans (docs/internals/spread.md): an owner's lent keys, or the home shard's borrowed ones.
+/// A shard's replicated record of loans (docs/internals/spread.md): an owner's lent keys and prepared writes, or the home shard's
+/// borrowed keys and decisions.
 ///
 /// Invariants: a key is in at most one loan, and no shard both lends and borrows.
 package struct KeyLedger {
@@ -48,9 +49,11 @@ package struct KeyLedger {
     private var floor: UInt64 = 0
     private(set) var borrowed = NameTable<Borrowed>()
     private(set) var generation: UInt64 = 0
-    /// How many keys were ever borrowed.
+    /// How many keys were ever borrowed, and loans with shipped commands opened.
     package private(set) var takenCount: UInt64 = 0
     var arrivals = KeyArrivals()
+    var prepared = PreparedParts()
+    package var decisions = LoanDecisions()
     /// The memory of the borrowed values that their owners account for. It is not replicated.
     private(set) var copiedByteCount = 0
     /// The last entry in which this replica has frozen keys. It is not replicated.
@@ -58,13 +61,14 @@ package struct KeyLedger {
 
     init() {}
 
-    package var isEmpty: Bool { lent.isEmpty && borrowed.isEmpty }
+    package var isEmpty: Bool { lent.isEmpty && borrowed.isEmpty && decisions.isEmpty }
     var hasOpenLoan: Bool { borrowed.items.contains { $0.value.state == .open } }
 
     /// For planted bugs.
     var withoutLoans: Self {
         var copy = self
-        (copy.lent, copy.borrowed) = (NameTable(), NameTable())
+        (copy.lent, copy.borrowed, copy.decisions) = (NameTable(), NameTable(), LoanDecisions())
+        copy.prepared.removeAll { _ in true }
         return copy
     }
 
@@ -93,15 +97,26 @@ package struct KeyLedger {
         return true
     }
 
+    /// Unlike `lend`, it may follow the end of a later loan, because a large transaction is prepared part by part.
+    func mayPrepare(_ loan: UInt64) -> Bool {
+        loan >> Self.numberBitCount >= floor >> Self.numberBitCount && prepared.accepts(loan)
+    }
+
+    mutating func prepare(_ part: PreparedParts.Part) {
+        precondition(
+            borrowed.isEmpty && mayPrepare(part.loan), "loan \(part.loan) can't be prepared")
+        for key in part.keys { lent.insert(key.span, part.loan) }
+        prepared.add(part)
+    }
+
     mutating func release(_ key: Span<UInt8>) { lent.remove(key) }
 
     mutating func refuseLoans(through loan: UInt64) { floor = max(floor, loan) }
 
     /// The keys that a `void` releases.
     func abandonedKeys(by void: KeyLoanRequest) -> [[UInt8]] {
-        lent.items.filter {
-            $0.value <= void.id && !void.names.contains(KeyLoanRequest.name(of: $0.value))
-        }.map(\.name)
+        let isAbandoned = void.isAbandoned
+        return lent.items.filter { isAbandoned($0.value) }.map(\.name)
     }
 
     package func isAffected(by void: KeyLoanRequest) -> Bool {
@@ -114,6 +129,7 @@ package struct KeyLedger {
         (child.floor, child.lent, child.arrivals) = (floor, lent, arrivals)
         child.lent.removeAll { !upper.serves(SlotID(key: $0.name.span)) }
         lent.removeAll { upper.serves(SlotID(key: $0.name.span)) }
+        child.prepared = prepared.split(off: upper.ranges.map { $0.first...$0.last })
         return child
     }
 
@@ -139,6 +155,11 @@ package struct KeyLedger {
         precondition(lent.isEmpty, "an owner borrows keys")
         let isNew = borrowed.insert(key, record).isNew
         precondition(isNew, "loan \(record.loan) takes a borrowed key")
+        takenCount += 1
+    }
+
+    mutating func open(_ loan: UInt64, _ parts: [LoanDecisions.PreparedRange]) {
+        decisions.open(loan, parts)
         takenCount += 1
     }
 
@@ -193,6 +214,10 @@ package struct KeyLedger {
             item.value.origin?.encode(into: &bytes)
         }
         arrivals.encode(into: &bytes)
+        guard !prepared.isUnused || !decisions.isEmpty else { return }
+        bytes.append(ShardHead.shippedCommandsMark)
+        prepared.encode(into: &bytes)
+        decisions.encode(into: &bytes)
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -221,5 +246,11 @@ package struct KeyLedger {
             borrowed.insert(key.span, record)
         }
         arrivals = try KeyArrivals(reading: &reader)
+        var rest = reader
+        guard !rest.isAtEnd, try rest.read(UInt8.self, "mark") == ShardHead.shippedCommandsMark
+        else { return }
+        reader = rest
+        prepared = try PreparedParts(reading: &reader)
+        decisions = try LoanDecisions(reading: &reader)
     }
 }

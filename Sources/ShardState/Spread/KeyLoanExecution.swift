@@ -4,7 +4,7 @@ import Primitives
 import RESP
 import Topology
 
-/// Executes one ``KeyLoanStep`` on a shard. A step changes nothing if it fails, and its reply is a string.
+/// Executes one ``KeyLoanStep`` on a shard, except those of ``PartExecution``. A step changes nothing if it fails, and its reply is a string.
 struct KeyLoanExecution {
     private static let pageByteCount = 1 << 20
     private static let workOfKey = 512
@@ -20,7 +20,7 @@ struct KeyLoanExecution {
     ) throws(CommandError) -> [UInt8] {
         guard let loan = KeyLoanRequest(step, request) else { throw .syntax }
         guard machine.spreadRules.version >= loan.rulesVersion else {
-            throw refusal("has older rules")
+            throw .loanRefusal("has older rules")
         }
         let keyCount =
             [.begin, .close, .forget].contains(step)
@@ -43,10 +43,14 @@ struct KeyLoanExecution {
         case .forget: try execution.forget(now: context.now)
         case .void: execution.void()
         case .hold:
-            guard loan.number == 0 || machine.ledger.isEmpty else { throw refusal("has a loan") }
+            guard loan.number == 0 || machine.ledger.isEmpty else {
+                throw .loanRefusal("has a loan")
+            }
             return Array(String(machine.ledger.takenCount).utf8)
         case .scan: return try execution.scan(&context).encoded
         case .handover: return execution.handOver(at: context.slot, now: context.now).encoded
+        case .open: try execution.open(request.copy(3))
+        case .prepare, .commit, .peek, .validate: throw .syntax
         }
         return []
     }
@@ -56,7 +60,7 @@ struct KeyLoanExecution {
     private func lend() throws(CommandError) {
         try checkSlots()
         guard machine.ledger.lend(loan.names, for: loan.id) else {
-            throw Self.refusal("can't lend the keys")
+            throw .loanRefusal("can't lend the keys")
         }
         for key in loan.names { database.keyspace.suspendExpiry(of: key.span) }
     }
@@ -90,6 +94,7 @@ struct KeyLoanExecution {
     private func void() {
         machine.ledger.refuseLoans(through: loan.generationStart)
         machine.ledger.abandonedKeys(by: loan).forEach(release)
+        machine.ledger.prepared.removeAll(where: loan.isAbandoned)
     }
 
     private func release(_ key: [UInt8]) {
@@ -100,7 +105,7 @@ struct KeyLoanExecution {
     private func checkSlots() throws(CommandError) {
         guard !machine.isHome, loan.names.allSatisfy({ machine.slots.serves(SlotID(key: $0.span)) })
         else {
-            throw Self.refusal("has split")
+            throw .loanRefusal("has split")
         }
     }
 
@@ -115,12 +120,20 @@ struct KeyLoanExecution {
         return listing
     }
 
+    private func open(_ payload: [UInt8]) throws(CommandError) {
+        guard let parts = try? LoanDecisions.PreparedRange.all(in: payload) else { throw .syntax }
+        guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.generation,
+            machine.ledger.decisions.outcome(of: loan.id) == nil
+        else { throw .loanRefusal("can't open the loan") }
+        machine.ledger.open(loan.id, parts)
+    }
+
     private func take(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
         throws(CommandError)
     {
         guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.generation,
             loan.names.allSatisfy({ machine.ledger.record(of: $0.span) == nil })
-        else { throw Self.refusal("can't take the keys") }
+        else { throw .loanRefusal("can't take the keys") }
         succeed(parcel, from: loan.names.first.map { SlotID(key: $0.span) }, now: context.now)
         // No later write gives this version, not even one of the same entry.
         let version = UInt32(truncatingIfNeeded: context.index &- 1)
@@ -142,6 +155,7 @@ struct KeyLoanExecution {
 
     /// - Returns: `false` if a key is too large to leave the home shard.
     private func close(_ id: UInt64?, now: Int64) -> Bool {
+        machine.ledger.decisions.close(id, at: index)
         let keys = machine.ledger.keys(of: id)
         // Its whole slot stays with it, and so does its family.
         let stuckSlots = keys.filter {
@@ -204,9 +218,12 @@ struct KeyLoanExecution {
             loan.names.isEmpty
             ? machine.ledger.keys(of: loan.id)
             : loan.names.filter { machine.ledger.record(of: $0.span)?.loan == loan.id }
-        guard keys.allSatisfy({ machine.ledger.custody(of: $0.span) == .frozen }) else {
-            throw Self.refusal("has not closed the loan")
+        guard keys.allSatisfy({ machine.ledger.custody(of: $0.span) == .frozen }),
+            !machine.ledger.decisions.isOpen(loan.id)
+        else {
+            throw .loanRefusal("has not closed the loan")
         }
+        if loan.names.isEmpty { machine.ledger.decisions.forget(loan.id) }
         for key in keys {
             if machine.ledger.record(of: key.span)?.state == .stays {
                 database.keyspace.resumeExpiry(of: key.span)
@@ -310,7 +327,7 @@ struct KeyLoanExecution {
     ) {
         guard machine.isHome else {
             guard machine.ledger.isLent(key.span, for: loan.id) else {
-                throw Self.refusal("has not lent the keys")
+                throw .loanRefusal("has not lent the keys")
             }
             let blockedClientCount = machine.blockedClients.count(
                 waitingFor: BlockedClientQueue.hash(of: key.span, in: SpreadRules.database),
@@ -321,7 +338,7 @@ struct KeyLoanExecution {
             return (KeyParcel.Item(isUnchanged: true), false)
         }
         switch record.state {
-        case .open: throw Self.refusal("has not closed the loan")
+        case .open: throw .loanRefusal("has not closed the loan")
         case .unchanged: return (KeyParcel.Item(isUnchanged: true), false)
         case .changed: return (KeyParcel.Item(shift: -record.shift), true)
         case .stays: return (KeyParcel.Item(isUnchanged: record.source != .owner), false)
@@ -333,7 +350,7 @@ struct KeyLoanExecution {
         guard machine.spreadRules.version == loan.rulesVersion,
             loan.number > 0 || machine.ledger.isEmpty
         else {
-            throw Self.refusal("has newer rules, or a loan")
+            throw .loanRefusal("has newer rules, or a loan")
         }
         let (rules, slots, slot) = (
             machine.spreadRules, machine.slots, context.slot ?? SpreadRules.homeSlot
@@ -407,9 +424,5 @@ struct KeyLoanExecution {
         }
         machine.noteHiddenKeys(in: SpreadRules.database)
         if !database.keyspace.captures.relayedStreams.isEmpty { machine.relaysCaptures = true }
-    }
-
-    private static func refusal(_ cause: String) -> CommandError {
-        CommandError("TRYAGAIN the shard \(cause)")
     }
 }

@@ -3,7 +3,7 @@ import Primitives
 import RESP
 
 /// A ``KeyLoanStep`` with its arguments. Its words are the step's name; `id`, `number`, `term` and `rulesVersion` as `UInt64`; the
-/// names, each behind its length; and a ``KeyParcel`` or nothing.
+/// names, each behind its length; and a payload, such as a ``KeyParcel``, or nothing.
 package struct KeyLoanRequest {
     /// The most bytes of values in one loan.
     package static var byteLimit: Int { 256 << 20 }
@@ -11,12 +11,14 @@ package struct KeyLoanRequest {
     package static var keyLimit: Int { 100_000 }
 
     package let step: KeyLoanStep
-    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, and for `handover` a script time.
+    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time,
+    /// and for `validate` the ``PartVotes/removalMark``.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
     /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.
+    /// For `commit`: the oldest loan that may still be prepared. For `validate`: the ``PartVotes/index``.
     package var number: UInt64
-    /// The term in which the sender leads the home shard; 0 for `hold`.
+    /// The term in which the sender leads the home shard; 0 unless the step ``KeyLoanStep/isOfLeader``.
     package var term = Term.zero
     /// The shard must have at least this version of the rules.
     package var rulesVersion: UInt64 = 0
@@ -27,7 +29,7 @@ package struct KeyLoanRequest {
         (self.step, self.id, self.number, self.names) = (step, id, number, names)
     }
 
-    /// Reads all but the parcel.
+    /// Reads all but the payload.
     package init?(_ step: KeyLoanStep, _ request: borrowing Request) {
         guard request.count == 4, request[1].count == 32 else { return nil }
         let header = request[1]
@@ -43,13 +45,13 @@ package struct KeyLoanRequest {
         }
     }
 
-    package func words(with parcel: KeyParcel? = nil) -> [[UInt8]] {
+    package func words(payload: [UInt8] = []) -> [[UInt8]] {
         var (header, list): ([UInt8], [UInt8]) = ([], [])
         for field in [id, number, term.rawValue, rulesVersion] {
             header.append(littleEndian: field)
         }
         for name in names { list.append(sized: name) }
-        return [Array(step.name.utf8), header, list, parcel?.encoded ?? []]
+        return [Array(step.name.utf8), header, list, payload]
     }
 
     /// Whether the bytes are the start of a step that carries values.
@@ -63,6 +65,12 @@ package struct KeyLoanRequest {
 
     package static func name(of loan: UInt64) -> [UInt8] { Array(String(loan).utf8) }
 
+    /// Tells whether a `void` ends a loan.
+    var isAbandoned: (_ loan: UInt64) -> Bool {
+        let spared = names.compactMap { UInt64(String(decoding: $0, as: UTF8.self)) }
+        return { [id] loan in loan <= id && !spared.contains(loan) }
+    }
+
     /// Below every ID of the loan's generation.
     var generationStart: UInt64 { (id >> KeyLedger.numberBitCount) << KeyLedger.numberBitCount }
 }
@@ -74,6 +82,8 @@ extension DispatchTable.Row {
 }
 
 extension CommandError {
+    static func loanRefusal(_ cause: String) -> Self { CommandError("TRYAGAIN the shard \(cause)") }
+
     package static let loanTooLarge = CommandError(
         "ERR a request across shards may use \(KeyLoanRequest.keyLimit) spread keys and \(KeyLoanRequest.byteLimit >> 20) MiB of values. "
             + "Split it, give its keys one hash tag, or remove their rule with martlet spread")

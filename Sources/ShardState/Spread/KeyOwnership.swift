@@ -28,16 +28,17 @@ package struct KeyOwnership {
     private var isOfTransaction = false
     private var hasWrite = false
 
-    /// `changing` has the keys of unapplied loan steps, which count as frozen.
+    /// `changing` has the keys of unapplied loan steps, which count as frozen. The words that `plan` ships are left out.
     package init(
         _ request: borrowing Request, row: Int, at slot: SlotID?, isInScript: Bool = false,
         on machine: ReplicatedState, changing: [NameTable<Void>] = [],
+        plan: TransactionPlan? = nil,
         _ executor: borrowing CommandExecutor
     ) {
         (self.machine, self.slot, self.changing) = (machine, slot ?? SpreadRules.homeSlot, changing)
         if row >= executor.table.firstTransactionRow {
             isOfTransaction = true
-            add(transaction: request, row: row, executor)
+            add(transaction: request, row: row, plan: plan, executor)
         } else {
             add(request, row: row, isAtomic: isInScript, executor)
         }
@@ -57,10 +58,7 @@ package struct KeyOwnership {
         }
         if let use = command.indexUse { return add(index: use, request) }
         if executor.table.deliversEvents(row), hasMovingStream(request[1]) { return }
-        let usesDeadLetters =
-            command.isOfStreams
-            && (command.kind.isWrite || command.shardedUse == .streamGet
-                || machine.featureVersion < FeatureVersion.streamReadsAlone)
+        let usesDeadLetters = command.usesDeadLetters(at: machine.featureVersion)
         if command.keys.isFirstArgument, request.count > 1 {
             add(request[1], withDeadLetters: usesDeadLetters)
         } else {
@@ -112,18 +110,19 @@ package struct KeyOwnership {
     }
 
     private mutating func add(
-        transaction request: borrowing Request, row: Int, _ executor: borrowing CommandExecutor
+        transaction request: borrowing Request, row: Int, plan: TransactionPlan?,
+        _ executor: borrowing CommandExecutor
     ) {
         guard executor.table.isTransaction(row) else {
             for index in 2..<request.count { add(request[index]) }
             return
         }
         guard let queued = TransactionRequest.queued(in: request) else { return }
-        for index in 2..<queued.lowerBound {
+        for index in 2..<queued.lowerBound where plan?.ships(wordAt: index) != true {
             add(request[index].extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount))
         }
         var frame = RequestFrame()
-        for index in queued {
+        for index in queued where plan?.ships(wordAt: index) != true {
             switch TransactionRequest.Queued(request[index]) {
             case .command?, .condition?, .once?: break
             case .reply?, .denied?, nil: continue
@@ -258,6 +257,14 @@ package struct KeyOwnership {
         case .spread?, .moving?, nil:
             refusal = .unservable(objection, rule: machine.spreadRules.prefix(overlapping: start))
         }
+    }
+}
+
+extension DispatchTable.Row {
+    func usesDeadLetters(at featureVersion: UInt16) -> Bool {
+        isOfStreams
+            && (kind.isWrite || shardedUse == .streamGet
+                || featureVersion < FeatureVersion.streamReadsAlone)
     }
 }
 

@@ -63,7 +63,7 @@ package struct KeyParcel {
         }
     }
 
-    var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(items.reduce(32) { $0 + 17 + $1.value.count })
         bytes.append(littleEndian: index)

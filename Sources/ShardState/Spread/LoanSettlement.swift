@@ -1,5 +1,7 @@
+import Commands
 import Keyspace
 import Primitives
+import RESP
 import Topology
 
 /// Ends the loans of shards that were rebuilt to a causally consistent cut, so that each key remains in one of them.
@@ -27,12 +29,15 @@ package struct LoanSettlement {
         ledger.borrowed.items.filter { $0.value.state == .open }.map(\.value.loan)
     }
 
-    /// Gives an owner what the loans' `return` would.
+    /// Gives an owner what the loans' `commit` and `return` would. `index` is its last entry.
     ///
     /// - Returns: The lent keys that the home shard has no record of. They are unchanged, which is right unless it has forgotten them.
-    package func settle(owner: ReplicatedState) throws(DecodingFailure) -> [(
-        loan: UInt64, slot: SlotID
-    )] {
+    package func settle(owner: ReplicatedState, index: LogIndex, _ executor: inout CommandExecutor)
+        throws(DecodingFailure) -> [(
+            loan: UInt64, slot: SlotID
+        )]
+    {
+        commit(at: owner, index: index, &executor)
         let database = owner.numberedDatabases[0]
         let lent = exchange(&owner.ledger, with: KeyLedger()).lent
         var unknown: [(loan: UInt64, slot: SlotID)] = []
@@ -62,5 +67,23 @@ package struct LoanSettlement {
             database.keyspace.remove(&place)
         }
         return unknown
+    }
+
+    private func commit(
+        at owner: ReplicatedState, index: LogIndex, _ executor: inout CommandExecutor
+    ) {
+        var context = ExecutionContext(
+            now: 0, index: index.rawValue, database: SpreadRules.database)
+        var reply = ReplyWriter(isDiscarding: true)
+        for loan in ledger.decisions.loans {
+            guard let outcome = ledger.decisions.outcome(of: loan) else { continue }
+            do {
+                try PartExecution(on: owner).commit(
+                    loan, in: SlotID(0)...SlotID(UInt16(SlotID.count - 1)), outcome, &context,
+                    &executor, reply: &reply)
+            } catch {
+                preconditionFailure("loan \(loan) is suspended without a limit on its work")
+            }
+        }
     }
 }

@@ -1,3 +1,4 @@
+import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
@@ -46,6 +47,9 @@ extension ReplicatedState {
         invalidateCaches(of: SpreadRules.database)
         return true
     }
+
+    /// The commit point of a transaction with shipped commands.
+    package func commit(_ decision: TransactionDecision) { ledger.decisions.commit(decision) }
 
     /// To be called when database 0 was built from a snapshot or a split.
     func suspendExpiryOfFrozenKeys() {

@@ -59,7 +59,7 @@ package enum SpreadWatch {
         return false
     }
 
-    private static func hasChanged(
+    static func hasChanged(
         _ word: Span<UInt8>, _ machine: ReplicatedState, _ context: inout ExecutionContext
     ) -> Bool {
         let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)

@@ -81,6 +81,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case chainOutlivesDetour = "chain-outlives-detour"
     case windowAdvancesEarly = "window-advances-early"
     case watchIgnoresOwner = "watch-ignores-owner"
+    case predecessorIgnored = "predecessor-ignored"
+    case decisionLostInFailover = "decision-lost-in-failover"
+    case readNotValidated = "read-not-validated"
     case childHeardLate = "child-heard-late"
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
@@ -171,7 +174,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         let ofSpreadKeys: [Self] = [
             .spreadKeysStayWithParent, .lentKeyServed, .voidReleasesLiveLoan, .snapshotMissesLedger,
             .childMissesLedger, .chainOutlivesDetour, .windowAdvancesEarly, .watchIgnoresOwner,
-            .scriptTakenForRead,
+            .scriptTakenForRead, .predecessorIgnored, .decisionLostInFailover, .readNotValidated,
         ]
         if [.loanWithoutBarrier, .snapshotMissesEvents, .childMissesCaptures].contains(self) {
             return SimulationPlan.firstCaptureSeed
@@ -282,7 +285,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .childMissesLedger: "a split's child forgets which of its keys are lent"
         case .chainOutlivesDetour: "a chained request runs although its head took a detour"
         case .windowAdvancesEarly: "a move's window advances before its last key has moved"
-        case .watchIgnoresOwner: "WATCH ignores a borrowed key's version at its owner"
+        case .watchIgnoresOwner: "WATCH across shards ignores a key's version at its owner"
+        case .predecessorIgnored: "a shipped transaction commits without one that it has seen"
+        case .decisionLostInFailover:
+            "a new home leader aborts committed transactions at their owners"
+        case .readNotValidated: "a read-only transaction across shards accepts changed keys"
         case .moveDropsTokens: "a free lock moves to a shard with lower fencing tokens"
         case .eventsOvertakeCustody: "a key's notifications from two shards overtake each other"
         case .loanedKeyEvicted: "eviction takes lent and borrowed keys"
@@ -429,6 +436,9 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .chainOutlivesDetour: .node(.chainOutlivesDetour)
         case .windowAdvancesEarly: .node(.windowAdvancesEarly)
         case .watchIgnoresOwner: .node(.watchIgnoresOwner)
+        case .predecessorIgnored: .node(.predecessorIgnored)
+        case .decisionLostInFailover: .node(.decisionLostInFailover)
+        case .readNotValidated: .node(.readNotValidated)
         case .moveDropsTokens: .node(.moveDropsTokens)
         case .eventsOvertakeCustody: .node(.eventsOvertakeCustody)
         case .loanedKeyEvicted: .node(.loanedKeyEvicted)

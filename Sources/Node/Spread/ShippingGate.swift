@@ -1,0 +1,127 @@
+import Commands
+import Primitives
+import RESP
+import Replication
+import Sessions
+import ShardState
+import Topology
+
+/// The part of the home shard's ``KeyGate`` for transactions whose commands may be shipped (docs/internals/spread.md).
+///
+/// Invariant: a transaction's remainder is admitted only while its loan is open, and behind its predecessors.
+struct ShippingGate {
+    enum Step {
+        /// Nothing can be shipped, so the home shard borrows the keys.
+        case borrow
+        /// The transaction needs a loan with this plan.
+        case request(TransactionPlan)
+        /// For the next slice of its plan, or for a predecessor.
+        case giveWay
+        /// A predecessor has not committed, so the owners must vote again.
+        case requeue
+        case admit(Admission)
+    }
+
+    struct Admission {
+        let plan: TransactionPlan
+        let decision: TransactionDecision
+        let remainder: [UInt8]
+        let memoryError: CommandError?
+    }
+
+    private static let draftMilliseconds = 5000
+
+    /// The incomplete plans of large transactions.
+    private var drafts = SortedMap<
+        SessionIndex, (fingerprint: UInt64, seenAt: Instant, plan: TransactionPlan)
+    >()
+
+    static func applies(
+        to request: borrowing Request, _ row: Int, on machine: StateMachine,
+        _ executor: borrowing CommandExecutor
+    ) -> Bool {
+        executor.table.isTransaction(row) && TransactionRequest.allowsShipping(request)
+            && machine.isHome && machine.featureVersion >= FeatureVersion.shippedCommands
+    }
+
+    /// Continues the plan of a transaction that has no loan yet.
+    mutating func plan(
+        _ request: borrowing Request, _ row: Int, of session: SessionIndex, fingerprint: UInt64,
+        on machine: StateMachine, now: Instant, _ services: borrowing LoopServices
+    ) -> Step {
+        var plan =
+            drafts[session].take().flatMap { $0.fingerprint == fingerprint ? $0.plan : nil }
+            ?? TransactionPlan(
+                of: request, isWrite: services.executor.table.rows[row].kind.isWrite,
+                version: services.connections[session].version, by: machine.spreadRules,
+                services.cluster.metadata.slotTable, homeSlots: machine.slots)
+        guard plan.advance(through: request, services.executor) else {
+            drafts[session] = (fingerprint, now, plan)
+            return .giveWay
+        }
+        return plan.parts.isEmpty ? .borrow : .request(plan)
+    }
+
+    mutating func removeOldDrafts(now: Instant) {
+        drafts.removeAll { now.milliseconds(since: $1.seenAt) >= Self.draftMilliseconds }
+    }
+
+    /// Decides about a transaction whose loan is open.
+    static func step(
+        for request: borrowing Request, _ row: Int, _ want: KeyWants.Want, on shard: ShardIndex,
+        _ borrower: borrowing KeyBorrower, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Step {
+        guard let loan = want.loan, let number = want.number, let round = borrower.round(of: loan),
+            case let member = round.members[Int(number)], !member.votes.isTooLarge
+        else { return .borrow }
+        let machine = replicas.shards[shard].ownedMachine
+        let predecessors =
+            services.settings.fault == .predecessorIgnored ? [] : member.votes.predecessors
+        var hasFailedPredecessor = false
+        for earlier in predecessors
+        where machine.ledger.decisions.outcome(of: loan)?.hasCommitted(earlier) != true {
+            let other = round.members[Int(earlier)]
+            if let operation = other.operation, operation > replicas.shards[shard].resolvedOperation
+            {
+                // The log checks again, so only a likely failure is worth waiting for.
+                if other.plan.mayAbort { return .giveWay }
+            } else if borrower.wants.contains(other.session, as: earlier, in: loan) {
+                return .giveWay
+            } else {
+                hasFailedPredecessor = true
+            }
+        }
+        let decision = TransactionDecision(
+            loan: loan, number: number, isAborted: member.votes.isAborted,
+            predecessors: predecessors)
+        let remainder = member.plan.remainder(
+            of: request, replies: member.votes.replies, decision,
+            keepsHashes: services.executor.beginsWithOnce(row, request))
+        if hasFailedPredecessor, !endsAtHome(remainder, on: shard, replicas, services) {
+            return .requeue
+        }
+        return .admit(
+            Admission(
+                plan: member.plan, decision: decision, remainder: remainder,
+                memoryError: member.votes.memoryError))
+    }
+
+    /// Whether the home shard's own watched keys or `ONCE` answer the transaction. Otherwise a line of clients that watch the same key
+    /// would need one loan each to fail.
+    private static func endsAtHome(
+        _ remainder: [UInt8], on shard: ShardIndex, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        let machine = replicas.shards[shard].ownedMachine
+        var context = ExecutionContext(
+            now: replicas.shards[shard].appliedStamp,
+            index: replicas.shards[shard].appliedIndex.rawValue,
+            featureVersion: machine.featureVersion, database: SpreadRules.database)
+        var frame = RequestFrame()
+        var reply = ReplyWriter(isDiscarding: true)
+        guard services.executor.parseKept(remainder.span, into: &frame) != nil else { return false }
+        let request = Request(bytes: remainder.span, frame: frame)
+        return (try? SpreadWatch.peek(request, on: machine, &context, &reply)) ?? true
+    }
+}
