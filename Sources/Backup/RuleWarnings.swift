@@ -12,13 +12,14 @@ struct RuleWarnings {
         var refusesWorker = false
     }
 
+    /// The last is for `*`, and tells whether the database has any key.
     private var findings: [Finding]
 
     /// `nil` if a leader runs a release that can't tell.
     ///
     /// - Complexity: O(keys of database 0) if a prefix matches none.
     init?(for prefixes: [String], _ caller: ClusterCaller) throws(BackupFailure) {
-        findings = prefixes.map { Finding(prefix: $0) }
+        findings = (prefixes + ["*"]).map { Finding(prefix: $0) }
         var (slot, cursor) = (0, "0")
         while slot < SlotID.count {
             // A shard's first page also has its blocked clients.
@@ -46,14 +47,14 @@ struct RuleWarnings {
 
     /// `isOfJobLibrary` recognizes queues whose workers are all busy at the moment.
     func texts(isOfJobLibrary: (String) -> Bool) -> [String] {
-        findings.compactMap { finding in
+        findings.dropLast().compactMap { finding in
             let name = quoted(key: Array(finding.prefix.utf8))
             let undo = "To undo it: \(SpreadRules.command(removing: finding.prefix))"
             if finding.refusesWorker {
                 return
                     "workers are blocked on several queues under \(name) at once, and will get CROSSSLOT errors. \(undo)"
             }
-            if finding.hasWorker || finding.hasKey && isOfJobLibrary(finding.prefix) {
+            if finding.hasWorker || isOfJobLibrary(finding.prefix) {
                 let evidence =
                     finding.hasWorker
                     ? "workers are blocked on a queue under \(name)"
@@ -61,7 +62,8 @@ struct RuleWarnings {
                 return
                     "\(evidence). Job queues are faster without a rule, and waiting on several at once is refused. \(undo)"
             }
-            guard !finding.hasKey else { return nil }
+            // Rules are often added before the first key.
+            guard !finding.hasKey, findings.last?.hasKey == true else { return nil }
             return
                 "no key of database 0 begins with \(name). Libraries may put text before it, such as Django's ':1:'; "
                 + "martlet cluster prefixes lists the stored prefixes. \(undo)"

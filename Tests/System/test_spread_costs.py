@@ -132,6 +132,7 @@ def test_the_advice_reads_cached_scripts_that_do_not_run(node):
 
 
 def test_spread_warns_of_a_prefix_without_keys(node):
+    assert spread(node, "--add=early:").stderr == ""
     with connect(node) as client:
         # More than one page of the scan.
         run_all(client, [("EVAL", "for i = 1, 20000 do redis.call('SET', 'home:' .. i, 1) end", 0)])
