@@ -98,7 +98,7 @@ def test_a_failed_restore_resumes_eviction(nodes, client, tmp_path):
     client.flushall()
     client.config_set("maxmemory", "4mb", "maxmemory-policy", "allkeys-lfu", "maxmemory-databases", "2:volatile-ttl:1mb 3:noeviction")
     before = client.config_get("maxmemory*")
-    output = martlet("restore", backup, connect(nodes), succeeds=False)
+    output = martlet("restore", backup, connect(nodes), "--skip-memory-check", succeeds=False)
     assert client.config_get("maxmemory*") == before
     assert "OOM" in output and "maxmemory-policy 'allkeys-lfu'" in output
 

@@ -1,0 +1,199 @@
+"""`martlet cluster join`: one node grows to three in place."""
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+
+import harness
+import pytest
+import redis
+from failover.experiment import Application
+from harness import MARTLET, wait_until
+
+SECRET = {"MARTLET_CLUSTER_SECRET": "0123456789abcdef"}
+RECIPE = SECRET | {"MARTLET_CLUSTER_BOOTSTRAP": "manual"}
+
+
+class Node:
+    """A node that is started as redis-server, on a loopback address of its own."""
+
+    def __init__(self, path, number, base):
+        self.path, self.host, self.port = path / f"node-{number}", f"127.0.1.{number}", base
+        self.peer, self.admin_port = f"{self.host}:{base + 2}", base + 10 + number
+        self.process = None
+        (self.path / "data").mkdir(parents=True)
+        (self.path / "redis.conf").write_text(f"bind {self.host}\nport {base}\ndir {self.path}/data\nappendonly yes\nrequirepass pw\n")
+        self.client = redis.Redis(self.host, base, password="pw", socket_timeout=30)
+
+    def start(self, environment, *flags):
+        self.stop()
+        fixed = [f"--listen.cluster={self.host}:{self.port + 1}", f"--listen.peer={self.peer}", f"--listen.admin=127.0.0.1:{self.admin_port}",
+                 "--journal.segment-size=1mb", "--cluster.shards=2", "--cluster.shards-per-node=0", "--cluster.join-delay=1s",
+                 *(f"--{setting}" for setting in harness.CALM)]
+        with open(self.path / "log", "ab") as log:
+            self.process = subprocess.Popen([MARTLET, "redis-server", self.path / "redis.conf", *fixed, *flags], env=os.environ | environment,
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        wait_until(lambda: self.missing() is not None, 30, lambda: (self.path / "log").read_text())
+
+    def stop(self):
+        if self.process:
+            harness.end_process(self.process)
+
+    def lose_volume(self):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.path / "data")
+        (self.path / "data").mkdir()
+
+    def missing(self):
+        status, body = harness.admin({"admin_port": self.admin_port}, "/readyz")
+        return "; ".join(json.loads(body)["missing"]) if status else None
+
+    def wait_for(self, text):
+        """Waits until the node is not ready for this reason, or with "" until it is ready."""
+        wait_until(lambda: (found := self.missing()) is not None and (text in found if text else not found), 60, self.missing)
+
+    def cluster(self, *words, status=0):
+        done = subprocess.run([MARTLET, "cluster", *words, f"--connect=127.0.0.1:{self.admin_port}"], capture_output=True, text=True, timeout=120)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def refusal(self, peer):
+        return self.cluster("join", peer, "--timeout=0", status=69)
+
+    def voters(self):
+        report = json.loads(self.cluster("status", "--json"))
+        return {sum(replica["role"] == "voter" for replica in group["replicas"]) for group in [report["directory"], *report["shards"]]}
+
+
+@pytest.fixture
+def nodes():
+    with harness.folder() as path:
+        base = harness.free_base_port()
+        nodes = [Node(path, number, base) for number in (1, 2, 3)]
+        try:
+            yield nodes
+        finally:
+            for node in nodes:
+                node.stop()
+
+
+def start_alone(node, *flags):
+    node.start({}, *flags)
+    node.wait_for("")
+    node.client.set("greeting", "hello")
+
+
+@contextlib.contextmanager
+def sidekiq(path, node):
+    application = Application("Sidekiq", path, {"FAILOVER_URL": f"redis://:pw@{node.host}:{node.port}/0", "FAILOVER_SENTINELS": "",
+                                                "FAILOVER_INTERVAL": "0.02"})
+    try:
+        for role in application.commands:
+            application.start(role)
+        yield application
+    finally:
+        for role in application.processes:
+            application.kill(role)
+
+
+def wait_for_jobs(application, event):
+    count = len(application.jobs(event))
+    wait_until(lambda: len(application.jobs(event)) > count + 20, 60, lambda: (application.path / "worker.log").read_text())
+
+
+@contextlib.contextmanager
+def holding_jobs(application, node):
+    """Keeps all workers busy, because Sidekiq loses a job whose BRPOP reply is lost, with any server."""
+    (application.path / "hold").touch()
+    wait_until(lambda: node.client.llen("queue:default") > 50, 60, "a backlog")
+    yield
+    (application.path / "hold").unlink()
+
+
+def test_a_node_under_sidekiq_grows_to_three_and_is_lost(nodes, tmp_path):
+    first, second, third = nodes
+    start_alone(first)
+    with sidekiq(tmp_path / "before", first) as before:
+        wait_for_jobs(before, "ran")
+        with holding_jobs(before, first):
+            first.start(RECIPE)
+            first.wait_for("")
+        process = first.process
+        second.start(RECIPE)
+        assert "still has one replica" in second.cluster("join", first.peer)
+        assert (second.client.get("greeting"), second.voters()) == (b"hello", {1})
+        wait_for_jobs(before, "ran")
+        third.start(RECIPE)
+        assert "has three replicas" in third.cluster("join", first.peer)
+        assert third.voters() == {3} and process.poll() is None
+        with holding_jobs(before, first):
+            first.lose_volume()
+            before.kill("producer")
+
+        def queued():
+            with contextlib.suppress(redis.RedisError):
+                return {str(json.loads(job)["args"][0]) for job in third.client.lrange("queue:default", 0, -1)}
+
+        waiting = wait_until(queued, 60, "a new leader")
+        wait_until(lambda: not set(before.jobs("accepted")) - waiting - set(before.jobs("ran")), 30, "every accepted job has run or is queued")
+
+    first.start(RECIPE)
+    first.wait_for("run martlet cluster join 127.0.1.")
+    assert "existing cluster" in first.cluster("init", "--timeout=0", status=69)
+    assert "has three replicas" in first.cluster("join", third.peer)
+    second.lose_volume()
+    wait_until(queued, 60, "a new leader")
+    assert (first.client.llen("queue:default"), first.client.get("greeting")) == (len(waiting), b"hello")
+
+
+def test_nodes_without_seeds_find_each_other_and_never_bootstrap_alone(nodes):
+    first, second, third = nodes
+    start_alone(first)
+    for node in nodes:
+        node.start(RECIPE)
+    second.cluster("join", first.peer)
+    third.cluster("join", second.peer)
+    assert "has three replicas" in second.cluster("join", first.peer), "a repetition"
+    for node in nodes:
+        node.process.kill()
+    first.lose_volume()
+    first.start(RECIPE)
+    first.wait_for('cluster.bootstrap is "manual"')
+    with pytest.raises(redis.BusyLoadingError):
+        redis.Redis(first.host, first.port, password="pw", retry=None).set("greeting", "lost")
+    for node in second, third:
+        node.start(RECIPE)
+    second.wait_for("")
+    assert second.client.get("greeting") == b"hello"
+    first.wait_for("run martlet cluster join 127.0.1.")
+
+
+def test_mistakes_are_named_and_change_nothing(nodes):
+    first, second, third = nodes
+    start_alone(first)
+    second.start(RECIPE)
+    assert "same cluster.secret" in second.refusal(first.peer), "the first node has none"
+    first.start(SECRET)
+    first.wait_for("")
+    assert f"{first.peer} would bootstrap an empty cluster" in second.refusal(first.peer)
+    first.start(RECIPE)
+    first.wait_for("")
+    assert "peer port" in second.refusal(f"{first.host}:{first.port}")
+    assert "is this node" in second.refusal(second.peer)
+    assert "Run the command on the new node" in first.refusal(second.peer)
+    assert "expected a node's host" in second.cluster("join", "redis://a:1", status=64)
+    third.start(SECRET)
+    third.wait_for("")
+    assert "Clusters can't be merged" in third.refusal(first.peer)
+    assert (first.missing(), third.missing(), first.client.get("greeting")) == ("", "", b"hello")
+    assert len(json.loads(first.cluster("status", "--json"))["nodes"]) == 1
+
+    second.cluster("join", first.peer)
+    first.client.set("large", b"x" * 8_000_000)
+    third.lose_volume()
+    third.start(RECIPE, "--limits.max-memory=4mb")
+    assert "can't receive replicas" in third.cluster("join", first.peer, "--timeout=4", status=69)
+    third.start(RECIPE)
+    assert "has three replicas" in third.cluster("join", first.peer)

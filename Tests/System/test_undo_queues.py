@@ -1,0 +1,240 @@
+"""Undoing a flush while queues are busy, and restores that can't fit."""
+import collections
+import concurrent.futures
+import re
+import threading
+
+import harness
+import proxies
+import pytest
+import redis
+from harness import wait_until
+from test_undo import ask_leader, backup, martlet, relay
+
+OLD = [b"old:%d" % number for number in range(500)]
+LARGE = [b"%04d" % number * 250 for number in range(900)]
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, (*harness.CALM, proxies.SECRET, "cluster.shards=2", "cluster.shards-per-node=0", "journal.segment-size=4mb")) as nodes:
+        yield nodes
+
+
+@pytest.fixture
+def connect(nodes):
+    return f"--connect=127.0.0.1:{nodes.nodes[2]['cluster_port']}"
+
+
+def database(nodes, number):
+    return redis.Redis(**harness.options_of(nodes, 2) | {"socket_timeout": 60}, db=number)
+
+
+@pytest.fixture
+def client(nodes):
+    client = database(nodes, 0)
+    client.flushall()
+    return client
+
+
+@pytest.fixture
+def flush(client, connect):
+    """Takes a backup, flushes, and returns a function that restores it."""
+    def flush():
+        saved = backup(connect)
+        client.flushall()
+        return lambda *options, to=connect, status=0: martlet("restore", "-", to, *options, stdin=saved, status=status)
+    return flush
+
+
+def read(client, group, consumer="c", **options):
+    return [entry for _, entries in client.xreadgroup(group, consumer, {"events": ">"}, **options) for entry in entries]
+
+
+def test_kept_keys_are_named_and_copied(nodes, client, flush):
+    client.mset({f"key:{number:02}": "old" for number in range(30)} | {"same": 1, "missing": 1})
+    client.set("key:00", "old", ex=3600)
+    client.rpush("large", *LARGE)
+    client.rpush("lost", *LARGE)
+    restore = flush()
+    client.mset({f"key:{number:02}": "new" for number in range(30)} | {"same": 1})
+    client.rpush("large", "new")
+    said = restore("--keep-existing")
+    assert "kept list 'large' in database 0\nkept string 'key:00' in database 0\n" in said and "and 11 more" in said
+    assert "restored 2 keys, kept 32 existing keys (1 unchanged" in said and "--merge-queues" in said
+    assert len(re.findall("^kept ", restore("--list-kept"), re.MULTILINE)) == 31
+
+    for _ in range(2):
+        assert "the old version is 'old:large' in database 0" in restore("--kept-prefix", "old:")
+    assert (len(client.keys("old:*")), client.lrange("old:large", 0, -1), client.get("old:key:00")) == (31, LARGE, b"old")
+    assert client.ttl("old:key:00") > 0 and client.get("key:00") == b"new"
+    assert client.info("keyspace")["db0"] | {"avg_ttl": 0, "subexpiry": 0} == {"keys": 65, "expires": 1, "avg_ttl": 0, "subexpiry": 0}
+
+    other = database(nodes, 9)
+    other.set("key:29", "mine")
+    assert "not copied, because 'key:29' in database 9 exists" in restore("--kept-db", 9, status=65)
+    assert (other.dbsize(), other.mget("key:28", "key:29"), other.llen("large")) == (31, [b"old", b"mine"], 900)
+
+
+def test_mistaken_options_change_nothing(client, flush):
+    client.rpush("jobs", "old")
+    restore = flush()
+    for options, text in [(["--merge-queues"], "--pop-from right for Sidekiq"), (["--merge-queues", "--pop-from", "rihgt"], "'left'"),
+                          (["--pop-from", "left"], "needs --merge-queues"), (["--replace", "--kept-db", 1], "exclude each other"),
+                          (["--kept-db", 0], "being restored"), (["--kept-db", 16], "0 to 15"), (["--kept-prefix", ""], "is empty")]:
+        assert text in restore(*options, status=64)
+    assert client.dbsize() == 0
+
+
+def test_busy_lists_get_each_job_once_and_the_old_ones_in_order(nodes, client, flush):
+    client.lpush("busy", *OLD)
+    client.lpush("idle", *OLD)
+    client.lpush("drained", *OLD)
+    restore = flush()
+    client.lpush("idle", "new")
+    client.lpush("busy", "first")
+    restore("--keep-existing", "--match", "drained")
+    assert client.rpop("drained", 1000) == OLD
+    stop, pushed, popped = threading.Event(), [b"first"], []
+
+    def produce(port):
+        producer = redis.Redis(port=port)
+        while not stop.wait(0.002):
+            producer.lpush("busy", job := b"new:%d" % len(pushed))
+            pushed.append(job)
+
+    def work(port):
+        worker = redis.Redis(port=port)
+        while (job := worker.brpop("busy")[1]) != b"end":
+            popped.append(job)
+
+    with proxies.running(nodes, "proxy.timeout=60s") as proxy, concurrent.futures.ThreadPoolExecutor() as pool:
+        producer, worker = pool.submit(produce, proxy.port), pool.submit(work, proxy.port)
+        try:
+            for run in [pool.submit(restore, "--merge-queues", "--pop-from", "right") for _ in range(2)]:
+                run.result()
+            wait_until(lambda: OLD[-1] in popped, 30, "the old jobs are done")
+            assert "restored 0 keys" in restore("--merge-queues", "--pop-from", "right")
+            restore("--keep-existing")
+        finally:
+            stop.set()
+            producer.result()
+            client.lpush("busy", "end")
+        worker.result()
+    assert collections.Counter(popped) == collections.Counter(OLD + pushed)
+    start = popped.index(OLD[0])
+    assert popped[start:start + len(OLD)] == OLD
+    assert (client.rpop("idle", 1000), client.exists("drained")) == ([*OLD, b"new"], 0)
+
+
+def test_a_merge_survives_an_interruption_a_lost_reply_and_a_failover(nodes, client, flush):
+    client.rpush("large", *LARGE)
+    restore = flush()
+    client.rpush("large", "new")
+    merge = ("--merge-queues", "--pop-from", "left")
+    with relay(nodes, lambda words, _: b"-ERR interrupted\r\n" if words[2:3] == [b"large"] and int(words[3]) > 0 else None) as relayed:
+        assert "run the same command again" in restore(*merge, to=relayed, status=69)
+    assert client.lrange("large", 0, -1) == [b"new"]
+    lost = []
+
+    def lose_reply(words, leader):
+        if words[2:3] != [b"large"] or b"LAST" not in words or lost:
+            return None
+        lost.append(leader)
+        nodes.kill(leader)
+        return b"-UNCERTAIN the leader has failed\r\n"
+
+    with relay(nodes, lose_reply) as relayed:
+        restore(*merge, to=relayed)
+    nodes.restart(*lost)
+    nodes.wait_ready()
+    assert ask_leader(nodes, ["BACKUP.SHARD", "0"]) and client.lrange("large", 0, -1) == [*LARGE, b"new"]
+
+
+def test_a_stream_gets_its_entries_groups_and_rules_back(client, flush):
+    client.execute_command("STREAM.SET events MAXAGE 86400000 CAPTURE user: GROUP queue MAXDELIVER 5")
+    client.xgroup_create("events", "plain", 0)
+    client.xgroup_create("events", "absent", 0)
+    for number in range(50):
+        client.set(f"user:{number}", number)
+    old, rules = client.xrange("events"), client.execute_command("STREAM.GET events")
+    held = read(client, "plain", "crashed", count=10)
+    client.xack("events", "plain", *(entry[0] for entry in held[:8]))
+    restore = flush()
+    client.xgroup_create("events", "plain", "$", mkstream=True)
+    client.xgroup_create("events", "queue", "$")
+    new = [(client.xadd("events", {"n": number}), {b"n": b"%d" % number}) for number in range(3)]
+    client.xack("events", "plain", read(client, "plain", count=3)[0][0])
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        blocked = pool.submit(read, client, "plain", count=1, block=30_000)
+        wait_until(lambda: client.info("clients")["blocked_clients"], 30, "the worker blocks")
+        assert "merged stream 'events' in database 0: a group had read newer entries" in restore("--merge-queues", "--match", "events")
+        assert blocked.result() == [old[10]]
+    restore("--merge-queues", "--match", "events")
+    client.set("user:new", 1)
+    *entries, gap, event = client.xrange("events")
+    assert (entries, gap[1][b"event"], event[1][b"key"]) == (old + new, b"capture-gap", b"user:new")
+    assert client.execute_command("STREAM.GET events") == rules
+    assert {pending["message_id"] for pending in client.xpending_range("events", "plain", "-", "+", 99)} == {
+        entry[0] for entry in old[8:11] + new[1:]}
+    assert read(client, "plain") == [*old[11:], gap, event]
+    assert read(client, "queue") == read(client, "absent") == [*old, *new, gap, event]
+
+
+def test_what_cannot_be_merged_is_named_and_can_be_copied(client, flush):
+    client.xadd("numbered", {"n": "old"}, "1-1")
+    client.rpush("retyped", "old")
+    client.execute_command("STREAM.SET events CAPTURE user:")
+    restore = flush()
+    client.xadd("numbered", {"n": "new"}, "1-1")
+    client.mset({"retyped": "new", "events": "new"})
+    said = restore("--merge-queues", "--pop-from", "left", status=65)
+    assert "'numbered' in database 0: not merged, because its IDs" in said and "'retyped' in database 0: not merged, because the key has another" in said
+    restore("--merge-queues", "--pop-from", "left", "--kept-prefix", "old:")
+    client.set("user:1", 1)
+    assert [client.xrange(key)[0][1] for key in ("numbered", "old:numbered")] == [{b"n": b"new"}, {b"n": b"old"}]
+    assert (client.lpop("old:retyped"), client.type("old:events"), client.xlen("old:events")) == (b"old", b"stream", 0)
+
+
+def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
+    with client.pipeline(transaction=False) as pipeline:
+        for number in range(3000):
+            pipeline.set(f"string:{number}", b"x" * 1000).hset(f"hash:{number}", mapping={"a": 1, "b": 2})
+        pipeline.zadd("scores", {f"member:{number}": number for number in range(20_000)}).rpush("jobs", *LARGE).execute()
+    client.config_set("timeout", 777)
+    used = client.info("memory")["martlet_database_memory"]
+    restore = flush()
+    client.config_set("timeout", 0, "maxmemory", used * 8 // 10)
+    try:
+        said = restore(status=69)
+        assert float(re.search(r"the backup needs (\S+) MB", said)[1]) * 2**20 == pytest.approx(used, rel=0.03)
+        assert (client.dbsize(), client.config_get("timeout")) == (0, {"timeout": "0"})
+        client.set("string:0", "new")
+        assert "the missing keys need" in restore("--keep-existing", status=69) and client.dbsize() == 1
+        # These keys are kept, so their old values need no memory.
+        client.mset({f"string:{number}": "new" for number in range(3000)})
+        restore("--keep-existing")
+        client.flushall()
+        assert "OOM" in restore("--match", "*", "--skip-memory-check", status=69)
+        client.config_set("maxmemory", re.search(r"CONFIG SET maxmemory (\w+)", said)[1])
+        client.flushall()
+        restore("--match", "*")
+        assert client.dbsize() == 6002
+    finally:
+        client.config_set("maxmemory", 0)
+
+
+def test_spread_queues_are_merged_once_although_their_rule_changes(client, connect, flush):
+    queues = [f"queue:{number}" for number in range(8)]
+    martlet("spread", connect, "queue:")
+    for queue in queues:
+        client.rpush(queue, "old")
+    restore = flush()
+    for queue in queues:
+        client.rpush(queue, "new")
+    assert "merged 8 queues" in restore("--merge-queues", "--pop-from", "left")
+    assert [client.lpop(queue) for queue in queues] == [b"old"] * 8
+    martlet("spread", connect, "--remove", "queue:")
+    assert "kept 8 existing keys (8 unchanged" in restore("--merge-queues", "--pop-from", "left")
+    assert [client.lrange(queue, 0, -1) for queue in queues] == [[b"new"]] * 8
