@@ -257,8 +257,10 @@ final class ClusterCaller: ShardSource {
         try wait(untilUnanswered: 0)
     }
 
-    /// Returns the keys that were skipped since the last call.
-    func takeSkipped() -> SkippedKeys { exchange(&skipped, with: SkippedKeys()) }
+    /// Returns the keys that were skipped so far, and continues with `next`.
+    func takeSkipped(next: SkippedKeys = SkippedKeys()) -> SkippedKeys {
+        exchange(&skipped, with: next)
+    }
 
     /// One node's reply; `nil` if there is none.
     func ask(_ words: [[UInt8]], at address: Address) -> Reply? {

@@ -19,6 +19,7 @@ package struct KeptKeys: Sendable {
         case taken(BackupSummary.Key)
         /// A sharded stream's partitions depend on its name.
         case unsupported
+        case expired
     }
 
     /// Queues come first. Hidden keys, such as partitions and search indexes, are omitted.
@@ -65,8 +66,10 @@ package struct KeptKeys: Sendable {
         try caller.waitForAll()
         let taken = caller.takeSkipped().existing
         for index in keys.indices {
-            guard case .written(let copy) = keys[index].copy, taken[copy] != nil else { continue }
-            keys[index].copy = .taken(copy)
+            guard case .written(let copy) = keys[index].copy, let result = taken[copy] else {
+                continue
+            }
+            keys[index].copy = result == .expired ? .expired : .taken(copy)
         }
         keys.sort { one, other in
             guard one.isQueue == other.isQueue else { return one.isQueue }

@@ -39,7 +39,7 @@ struct KeyRestorer {
     let report: (BackupProgress) -> Void
     private(set) var reportedByteCount = 0
     /// Queues of database 0 that were restored before spread rules moved them.
-    private(set) var movedQueues: Set<[UInt8]> = []
+    private(set) var movedQueues: Set<BackupSummary.Key> = []
 
     /// `enforcesQuota`: the backup's quota of database 0 applies meanwhile, which an error then mentions.
     mutating func run(
@@ -74,8 +74,9 @@ struct KeyRestorer {
     {
         var claimed: [(SnapshotPieces.Piece, DatabaseID)] = []
         var replaced: [String] = []
-        if let receipts, options.keptKeys.mergesQueues, !options.isSharded {
-            movedQueues = try receipts.movedQueues(in: input, selection, caller)
+        if let receipts, options.keptKeys.mergesQueues {
+            movedQueues = try receipts.restoredQueues(
+                in: input, selection, options, caller, onlyMoved: true)
         }
         for pass in Pass.all(claimingStreams: caller.keepsExisting && selection.hasShardedStreams) {
             _ = try BackupContents.read(input, extending: ttlExtension) {
@@ -104,7 +105,8 @@ struct KeyRestorer {
     {
         guard !options.isKeysOnly || selection.contains(piece, in: database),
             !tooLarge.contains(BackupSummary.Key(database: database, name: piece.key)),
-            database != .whole(0) || !movedQueues.contains(piece.key)
+            !movedQueues.contains(
+                BackupSummary.Key(database: options.target(of: database), name: piece.key))
         else { return }
         try writer.write(
             piece, from: database, to: options.target(of: database), dropsTokens: dropsTokens,

@@ -6,8 +6,8 @@ import Topology
 
 /// Refuses a restore that would run out of memory midway.
 ///
-/// It counts only what is certain to be written, so a restore that passes can still fail: clients write too, and merges, copies
-/// and the parts of a large key are not counted.
+/// It counts only what is going to be written, so a restore that passes can still fail: clients write too, and copies of kept
+/// keys are not counted.
 struct MemoryCheck {
     private struct Node {
         let address: Address
@@ -48,25 +48,36 @@ struct MemoryCheck {
         try findNodes()
     }
 
-    func run(_ input: BackupInput, extending ttlExtension: TTLExtension?, now: Int64)
+    func run(
+        _ input: BackupInput, extending ttlExtension: TTLExtension?, _ receipts: ReceiptBook?,
+        now: Int64
+    )
         throws(BackupFailure)
     {
         let most =
             backup.shards.reduce(0) { $0 + $1.byteCount } * Self.mostExpansion
             + backup.keyCount * Self.mostKeyByteCount
         guard nodes.contains(where: { $0.usedByteCount + most > $0.limit }) else { return }
-        var worst = try shortage(input, ttlExtension, now: now, without: nil)
-        if worst != nil, keepsKeys {
+        var worst = try shortage(input, ttlExtension, now: now) { _, _ in true }
+        if worst != nil, options.existing == .keep {
             // Only now, because it takes a snapshot of every shard.
-            guard let held = try? HeldKeys(caller, visit: { _, _ in }, report: { _ in }) else {
-                return
+            guard let held = try? HeldKeys(caller, visit: { _, _ in }, report: { _ in }),
+                let restored = try? receipts?.restoredQueues(
+                    in: input, selection, options, caller, onlyMoved: false) ?? []
+            else { return }
+            worst = try shortage(input, ttlExtension, now: now) { piece, database in
+                // A sharded stream's partitions are omitted if its name is taken.
+                guard KeySelection.stream(of: piece) == nil,
+                    !restored.contains(BackupSummary.Key(database: database, name: piece.key))
+                else { return false }
+                return options.keptKeys.mode(for: piece).merges
+                    || !held.contains(Keyspace.fingerprint(ofName: piece.key, in: database))
             }
-            worst = try shortage(input, ttlExtension, now: now, without: held)
         }
         guard let (node, needed) = worst else { return }
         let total = node.usedByteCount + needed
         throw .unavailable(
-            "nothing was restored: the \(keepsKeys ? "missing keys need" : "backup needs") \(Self.text(needed)) on "
+            "nothing was restored: the \(keepsKeys ? "missing data needs" : "backup needs") \(Self.text(needed)) on "
                 + "\(node.address), \(keepsKeys ? "which uses \(Self.text(node.usedByteCount)) and has" : "which has") a "
                 + "memory limit of \(Self.text(node.limit)). Raise it with CONFIG SET maxmemory "
                 + "\((total + total / 8) >> 20 + 1)mb if the nodes have the RAM, or select fewer keys with --db or --match. "
@@ -80,7 +91,8 @@ struct MemoryCheck {
 
     /// The node that lacks the most memory, and the bytes that it would get.
     private func shortage(
-        _ input: BackupInput, _ ttlExtension: TTLExtension?, now: Int64, without held: HeldKeys?
+        _ input: BackupInput, _ ttlExtension: TTLExtension?, now: Int64,
+        isWritten: (SnapshotPieces.Piece, DatabaseID) -> Bool
     ) throws(BackupFailure) -> (node: Node, needed: Int)? {
         let meter = MemoryMeter(try compactLimits(), now: now)
         var bySlot = [Int](repeating: 0, count: SlotID.count)
@@ -88,14 +100,9 @@ struct MemoryCheck {
             piece, source throws(BackupFailure) in
             let database = options.target(of: source)
             guard piece.type != .lock, piece.type != .index, selection.contains(piece, in: source),
-                !backup.tooLarge.contains(BackupSummary.Key(database: source, name: piece.key))
+                !backup.tooLarge.contains(BackupSummary.Key(database: source, name: piece.key)),
+                isWritten(piece, database)
             else { return }
-            if let held {
-                // A sharded stream's partitions are omitted if its name is taken.
-                guard KeySelection.stream(of: piece) == nil,
-                    !held.contains(Keyspace.fingerprint(ofName: piece.key, in: database))
-                else { return }
-            }
             bySlot[Int(slot(of: piece.key, in: database).rawValue)] += try meter.take(
                 piece, in: source)
         }

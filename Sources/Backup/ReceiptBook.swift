@@ -27,36 +27,46 @@ struct ReceiptBook {
         return RestoreTerms(mode: mode, receipt: number)
     }
 
-    /// The queues of database 0 whose receipts are on another shard, because spread rules have moved them since.
-    func movedQueues(in input: BackupInput, _ selection: KeySelection, _ caller: ClusterCaller)
-        throws(BackupFailure) -> Set<[UInt8]>
-    {
-        var found: Set<[UInt8]> = []
-        guard caller.spreadRules.version > 0 else { return found }
-        var probes: [(name: [UInt8], request: ShardRequest)] = []
+    /// The selected queues that have a receipt, by their names in the cluster.
+    ///
+    /// `onlyMoved` omits those whose receipt a write would find: it is on another shard only if spread rules have moved the key since.
+    func restoredQueues(
+        in input: BackupInput, _ selection: KeySelection, _ options: Restorer.Options,
+        _ caller: ClusterCaller, onlyMoved: Bool
+    ) throws(BackupFailure) -> Set<BackupSummary.Key> {
+        var found: Set<BackupSummary.Key> = []
+        let hasHadRules = caller.spreadRules.version > 0
+        guard hasHadRules || !onlyMoved else { return found }
+        var probes: [(key: BackupSummary.Key, request: ShardRequest)] = []
         func send() throws(BackupFailure) {
             for (probe, reply) in zip(probes, try caller.askAll(probes.map(\.request))) {
-                if reply.text == RestoreResult.exists.rawValue {
-                    found.insert(probe.name)
-                } else {
-                    guard case .error(let error) = reply, error.hasPrefix("NOPARTS") else {
-                        throw ClusterCaller.unexpected(reply, to: "key \(quoted(key: probe.name))")
-                    }
+                if case .error(let error) = reply, error.hasPrefix("NOPARTS") { continue }
+                guard reply.text == RestoreResult.exists.rawValue else {
+                    throw ClusterCaller.unexpected(reply, to: "key \(quoted(key: probe.key.name))")
                 }
+                found.insert(probe.key)
             }
             probes = []
         }
-        _ = try BackupContents.read(input) { piece, database throws(BackupFailure) in
-            guard database == SpreadRules.database, piece.isFirst, piece.isQueue,
-                selection.contains(piece, in: database)
-            else { return }
-            let (own, home) = (SlotID(key: piece.key.span), SpreadRules.homeSlot)
-            let former = caller.slot(of: piece.key.span, in: database) == home ? own : home
-            let receipt = RestoreReceipt(terms(for: piece, in: database, .keep).receipt, in: former)
-            // A part that follows no other changes nothing.
-            let request = WritePipeline.beginning(for: database) + [receipt.key] + words("1 x NX 0")
-            probes.append((piece.key, (request, former)))
-            if probes.count == Self.probeBatchCount { try send() }
+        _ = try BackupContents.read(input) { piece, source throws(BackupFailure) in
+            guard piece.isFirst, piece.isQueue, selection.contains(piece, in: source) else {
+                return
+            }
+            let key = BackupSummary.Key(database: options.target(of: source), name: piece.key)
+            let present = caller.slot(of: piece.key.span, in: key.database)
+            var slots = onlyMoved ? [] : [present]
+            if hasHadRules, key.database == SpreadRules.database {
+                let home = SpreadRules.homeSlot
+                slots.append(present == home ? SlotID(key: piece.key.span) : home)
+            }
+            for slot in slots {
+                let receipt = RestoreReceipt(terms(for: piece, in: source, .keep).receipt, in: slot)
+                // A part that follows no other changes nothing.
+                let request =
+                    WritePipeline.beginning(for: key.database) + [receipt.key] + words("1 x NX 0")
+                probes.append((key, (request, slot)))
+            }
+            if probes.count >= Self.probeBatchCount { try send() }
         }
         try send()
         return found

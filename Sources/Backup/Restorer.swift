@@ -103,7 +103,7 @@ package enum Restorer {
             ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
         if options.checksMemory {
             try MemoryCheck(caller, checked, options, selection, hasKeys: hadKeys)?
-                .run(input, extending: ttlExtension, now: now)
+                .run(input, extending: ttlExtension, receipts, now: now)
         }
         willBegin(checked)
         // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
@@ -150,7 +150,7 @@ package enum Restorer {
             tooLarge: checked.tooLarge, dropsTokens: dropsTokens, receipts: receipts, report: report
         )
         try keys.run(input, extending: ttlExtension, enforcesQuota: suspension.enforcesQuota)
-        let skipped = caller.takeSkipped()
+        let skipped = caller.takeSkipped(next: SkippedKeys(namingExpired: true))
         let writtenCount = writer.progress.keyCount - skipped.count
         let kept = try explaining(
             "The missing keys are restored, but not all copies. Fix the cause, and run the same command again."

@@ -10,6 +10,11 @@ struct SkippedKeys {
     /// The other keys that exist, by their names in the cluster.
     private(set) var existing: [BackupSummary.Key: RestoreResult] = [:]
 
+    /// Whether expired keys go into ``existing`` too. A backup of a cache may have millions.
+    private let namesExpired: Bool
+
+    init(namingExpired: Bool = false) { namesExpired = namingExpired }
+
     var count: Int { unchangedCount + expiredCount + existing.count }
 
     /// Takes the reply to a `BACKUP.WRITE … NX`.
@@ -18,8 +23,8 @@ struct SkippedKeys {
         switch result {
         case .written: break
         case .unchanged, .sameStream: unchangedCount += 1
-        case .expired: expiredCount += 1
-        case .exists, .merged, .mergedIntoQueue, .overlaps, .conflicts:
+        case .expired where !namesExpired: expiredCount += 1
+        case .expired, .exists, .merged, .mergedIntoQueue, .overlaps, .conflicts:
             let words = request()
             let word = words[1]
             guard let database = try? BackupCommands.database(word.span) else {

@@ -61,8 +61,8 @@ extension Bootstrap {
     func objection(toJoining address: Address, _ answer: BootstrapMessage.Answer?) -> String? {
         guard let answer else {
             return
-                "no answer from \(address). Check that it is the peer port (listen.peer) of a running node, that "
-                + "UDP reaches it, and that both nodes have the same cluster.secret"
+                "no answer from \(address). Check that it is the peer port of a running node, that UDP reaches it, "
+                + "and that both nodes have the same cluster.secret and a listen.peer that the other can reach"
         }
         let direction = "Run the command on the new node, and name the node that has the data"
         guard answer.sender != node else { return "\(address) is this node. \(direction)" }

@@ -38,7 +38,7 @@ struct ExistingClusterProbe: Sendable {
     var obstacle: Obstacle? {
         guard let found = members.values.first else { return nil }
         return Obstacle(
-            "this node has no data, but \(found.address) lists it as a seed of existing cluster \(found.cluster)",
+            "this node has no data, but \(found.address) expects it to be a member of existing cluster \(found.cluster)",
             remedy:
                 "Check that the data volume is mounted. If the data is lost, run martlet cluster join \(found.address), "
                 + "or add \(found.address) to cluster.seeds and restart this node. To bootstrap a new cluster instead, stop "

@@ -46,7 +46,7 @@ struct KeptKeysReport {
 
     private func hasFailed(_ key: KeptKeys.Key) -> Bool {
         switch key.copy {
-        case .written: false
+        case .written, .expired: false
         case .taken, .unsupported: true
         case nil: plan.mergesQueues && key.isQueue && !key.isMerged
         }
@@ -83,6 +83,7 @@ struct KeptKeysReport {
         switch key.copy {
         case .written(let copy): "the old version is \(text(of: copy))"
         case .taken(let copy): "not copied, because \(text(of: copy)) exists"
+        case .expired: "the old version has expired: see --extend-ttls"
         case .unsupported: "not copied, because it is sharded"
         case nil: nil
         }

@@ -158,7 +158,7 @@ def emptied_founder() -> None:
                         f"127.0.0.1:{others[0].admin_port}"], check=True, timeout=180, capture_output=True)
         first.empty()
         first.start(f"--cluster.secret={SECRET}")
-        text = first.wait_unready("lists it as a seed of existing cluster")
+        text = first.wait_unready("expects it to be a member of existing cluster")
         assert first.run("SET", "who", "two").startswith(b"-LOADING ")
         for server in others:
             assert server.run("GET", "who") == b"$3\r\none\r\n", server.missing()

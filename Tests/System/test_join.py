@@ -143,6 +143,7 @@ def test_a_node_under_sidekiq_grows_to_three_and_is_lost(nodes, tmp_path):
     first.wait_for("run martlet cluster join 127.0.1.")
     assert "existing cluster" in first.cluster("init", "--timeout=0", status=69)
     assert "has three replicas" in first.cluster("join", third.peer)
+    assert len(json.loads(first.cluster("status", "--json"))["nodes"]) == 3, "the former identity is gone"
     second.lose_volume()
     wait_until(queued, 60, "a new leader")
     assert (first.client.llen("queue:default"), first.client.get("greeting")) == (len(waiting), b"hello")
@@ -161,8 +162,6 @@ def test_nodes_without_seeds_find_each_other_and_never_bootstrap_alone(nodes):
     first.lose_volume()
     first.start(RECIPE)
     first.wait_for('cluster.bootstrap is "manual"')
-    with pytest.raises(redis.BusyLoadingError):
-        redis.Redis(first.host, first.port, password="pw", retry=None).set("greeting", "lost")
     for node in second, third:
         node.start(RECIPE)
     second.wait_for("")

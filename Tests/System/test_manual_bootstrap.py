@@ -65,7 +65,7 @@ def test_init_is_refused_while_old_peers_contact_the_node() -> None:
         first.empty()
         first.start(*settings)
         assert init(first, "--timeout=3").returncode == 69
-        first.wait_unready(f"{second.peer} lists it as a seed of existing cluster")
+        first.wait_unready(f"{second.peer} expects it to be a member of existing cluster")
         assert f"add {second.peer} to cluster.seeds" in init(first, "--timeout=0").stderr
         second.process.kill()
         assert "bootstrapped cluster" in init(first).stdout
@@ -80,7 +80,7 @@ def test_an_emptied_first_node_needs_init_once_an_old_peer_has_contacted_it() ->
         first.empty()
         first.start(f"--cluster.secret={SECRET}")
         text = wait_until(lambda: "cluster.seeds" in (text := first.missing() or "") and text, 30, "the node has met its old peer")
-        assert f"{second.peer} lists it as a seed of existing cluster" in text
+        assert f"{second.peer} expects it to be a member of existing cluster" in text
         assert first.run("SET", "key", "1").startswith(b"-LOADING ")
         second.process.kill()
         first.wait_unready("members of an existing cluster have contacted it")

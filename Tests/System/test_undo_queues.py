@@ -76,6 +76,15 @@ def test_kept_keys_are_named_and_copied(nodes, client, flush):
     assert (other.dbsize(), other.mget("key:28", "key:29"), other.llen("large")) == (31, [b"old", b"mine"], 900)
 
 
+def test_an_expired_version_is_not_reported_as_copied(client, flush):
+    client.set("key", "old", px=2000)
+    end = client.pexpiretime("key")
+    restore = flush()
+    client.set("key", "new")
+    wait_until(lambda: client.time()[0] * 1000 > end, 30, "the TTL has passed")
+    assert "the old version has expired" in restore("--kept-db", 1)
+
+
 def test_mistaken_options_change_nothing(client, flush):
     client.rpush("jobs", "old")
     restore = flush()
@@ -211,11 +220,12 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
         assert float(re.search(r"the backup needs (\S+) MB", said)[1]) * 2**20 == pytest.approx(used, rel=0.03)
         assert (client.dbsize(), client.config_get("timeout")) == (0, {"timeout": "0"})
         client.set("string:0", "new")
-        assert "the missing keys need" in restore("--keep-existing", status=69) and client.dbsize() == 1
+        assert "the missing data needs" in restore("--keep-existing", status=69) and client.dbsize() == 1
         # These keys are kept, so their old values need no memory.
         client.mset({f"string:{number}": "new" for number in range(3000)})
         restore("--keep-existing")
         client.flushall()
+        client.config_set("maxmemory", used // 4)
         assert "OOM" in restore("--match", "*", "--skip-memory-check", status=69)
         client.config_set("maxmemory", re.search(r"CONFIG SET maxmemory (\w+)", said)[1])
         client.flushall()
@@ -225,9 +235,28 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
         client.config_set("maxmemory", 0)
 
 
+def test_a_merge_that_cannot_fit_leaves_the_memory_to_clients(client, flush):
+    client.rpush("jobs", *LARGE * 4)
+    restore = flush()
+    client.rpush("jobs", "new")
+    client.set("filler", b"x" * 3_000_000)
+    merge = ("--merge-queues", "--pop-from", "left")
+    client.config_set("maxmemory", "5mb")
+    try:
+        assert "the missing data needs 3." in restore(*merge, status=69)
+        assert client.rpush("jobs", b"x" * 500_000) == 2
+        client.config_set("maxmemory", "20mb")
+        restore(*merge)
+        client.delete("jobs")
+        client.config_set("maxmemory", "5mb")
+        assert "1 unchanged" in restore(*merge), "a repetition needs no memory"
+    finally:
+        client.config_set("maxmemory", 0)
+
+
 def test_spread_queues_are_merged_once_although_their_rule_changes(client, connect, flush):
     queues = [f"queue:{number}" for number in range(8)]
-    martlet("spread", connect, "queue:")
+    martlet("spread", connect, "--add", "queue:")
     for queue in queues:
         client.rpush(queue, "old")
     restore = flush()

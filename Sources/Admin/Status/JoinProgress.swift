@@ -40,6 +40,8 @@ package enum JoinProgress: Equatable {
             )
         } else if staying.count >= Self.replicaCount, !Self.isReplicated(report) {
             self = Self.copying(report, among: staying)
+        } else if let old = report.leaving?.first(where: { $0.successor == own.id }) {
+            self = .waiting("replacing \(report.shownName(old.node))")
         } else if !report.missing.isEmpty {
             self = .waiting(report.missing.joined(separator: "; "))
         } else {
@@ -52,7 +54,9 @@ package enum JoinProgress: Equatable {
     }
 
     private static func isReplicated(_ group: StatusReport.Shard, _ report: StatusReport) -> Bool {
-        group.leader != nil
+        // Until its addition is recorded, a voter may belong to a joint configuration, which still needs the old voters.
+        let isGrowing = report.moving?.copies.contains { $0.shard == group.id && $0.from == nil }
+        return group.leader != nil && isGrowing != true
             && report.nodes.count { $0.isAlive && group.hasVoter($0.id) } >= replicaCount
     }
 
