@@ -17,7 +17,7 @@ package struct KeptKeys: Sendable {
         case written(BackupSummary.Key)
         /// Another value has the copy's name.
         case taken(BackupSummary.Key)
-        /// A sharded stream's partitions depend on its name.
+        /// A sharded stream can't get a prefix, because its partitions depend on its name.
         case unsupported
         case expired
     }
@@ -37,6 +37,8 @@ package struct KeptKeys: Sendable {
         guard !existing.isEmpty else { return }
         let plan = options.keptKeys
         var copyNames: Set<BackupSummary.Key> = []
+        // The sharded streams of each database whose names were copied, and where to.
+        var streams: [DatabaseID: [ShardedStreamOrigin: DatabaseID]] = [:]
         // For each database, whether the large value whose pieces come is copied.
         var isCopying: [DatabaseID: Bool] = [:]
         _ = try BackupContents.read(input, extending: ttlExtension) {
@@ -48,20 +50,33 @@ package struct KeptKeys: Sendable {
             if piece.isFirst {
                 var kept = Key(key: key, type: piece.type, result: result)
                 if plan.copies, !kept.isMerged {
-                    kept.copy =
-                        piece.type == .sharding
-                        ? .unsupported
-                        : copyNames.insert(copy).inserted ? .written(copy) : .taken(copy)
+                    kept.copy = copyNames.insert(copy).inserted ? .written(copy) : .taken(copy)
+                    if piece.type == .sharding, !plan.prefix.isEmpty { kept.copy = .unsupported }
                 }
                 keys.append(kept)
                 copies = kept.copy == .written(copy)
                 if !piece.isLast { isCopying[source] = copies }
             }
             guard copies else { return }
+            if KeySelection.isStreamName(piece), let stream = KeySelection.stream(of: piece) {
+                guard try writer.claim(stream: piece, in: copy.database) else { return }
+                return streams[source, default: [:]][stream] = copy.database
+            }
             let renamed = piece.renamed(to: copy.name)
             try writer.write(
                 renamed, from: source, to: copy.database, dropsTokens: true,
                 terms: receipts?.terms(for: renamed, in: source, .copy))
+        }
+        if !streams.isEmpty {
+            _ = try BackupContents.read(input, extending: ttlExtension) {
+                piece, source throws(BackupFailure) in
+                guard let stream = KeySelection.stream(of: piece),
+                    !KeySelection.isStreamName(piece),
+                    let database = streams[source]?[stream]
+                else { return }
+                try writer.write(
+                    piece, from: source, to: database, terms: RestoreTerms(mode: .copy, receipt: 0))
+            }
         }
         try caller.waitForAll()
         let taken = caller.takeSkipped().existing

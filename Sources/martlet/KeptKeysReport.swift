@@ -84,7 +84,7 @@ struct KeptKeysReport {
         case .written(let copy): "the old version is \(text(of: copy))"
         case .taken(let copy): "not copied, because \(text(of: copy)) exists"
         case .expired: "the old version has expired: see --extend-ttls"
-        case .unsupported: "not copied, because it is sharded"
+        case .unsupported: "not copied, because it is sharded: use --kept-db without a prefix"
         case nil: nil
         }
     }

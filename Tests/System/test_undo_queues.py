@@ -206,6 +206,21 @@ def test_what_cannot_be_merged_is_named_and_can_be_copied(client, flush):
     assert (client.lpop("old:retyped"), client.type("old:events"), client.xlen("old:events")) == (b"old", b"stream", 0)
 
 
+def test_a_sharded_stream_is_copied_into_another_database(nodes, client, connect, flush):
+    creation = "STREAM.SET events PARTITIONS 4 BY user"
+    client.execute_command(creation)
+    for user in range(400):
+        client.xadd("events", {"user": user})
+    old = client.xrange("events")
+    restore = flush()
+    client.execute_command(creation)
+    assert "not merged, because it is sharded; not copied" in restore("--merge-queues", "--kept-prefix", "old:", status=65)
+    for _ in range(2):
+        assert "the old version is 'events' in database 5" in restore("--merge-queues", "--kept-db", 5)
+    assert (client.xlen("events"), database(nodes, 5).xrange("events")) == (0, old)
+    assert "partitions" not in martlet("restore", "--verify", "-", stdin=backup(connect)), "none is missing or orphaned"
+
+
 def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
     with client.pipeline(transaction=False) as pipeline:
         for number in range(3000):
