@@ -90,14 +90,14 @@ package struct SpreadRequest: Sendable {
     }
 
     init(
-        _ operation: Operation, names: [[UInt8]], fitsScript: Bool,
+        _ operation: Operation, names: [[UInt8]], fitsScript: Bool, isBare: Bool = false,
         _ generator: inout SeededGenerator
     ) {
         (preparation, arguments) = (
             operation.preparation(names: names), operation.arguments(names: names)
         )
         var declared = (preparation.flatMap(\.arguments) + arguments).filter(names.contains)
-        let draw = generator.below(6)
+        let draw = isBare ? 5 : generator.below(6)
         switch operation {
         // A repetition under `ONCE` must be the same request.
         case .once, .any, .getWatched: break

@@ -260,7 +260,7 @@ package struct Workload: Sendable {
             hasSpreadKeys
             && [.register, .counter, .expiring].contains(partitions[active[place]].kind)
             && generator.chance(percent: 30)
-        if onlyReads { length = 2 }
+        if onlyReads { length = generator.number(in: 2...3) }
         var attempts: [Attempt] = []
         for _ in 0..<length {
             if !onlyReads, generator.chance(percent: 15) { place = self.place(for: client) }
@@ -280,7 +280,7 @@ package struct Workload: Sendable {
             if hasSpreadKeys {
                 operation = SpreadRequest.servable(operation, names: partitions[partition].names)
             }
-            attempts.append(Attempt(partition: partition, operation: operation))
+            attempts.append(Attempt(partition: partition, operation: operation, isBare: onlyReads))
             // Readers stay with the keys that were written before they began.
             if !pace.isReading { partitions[partition].remainingCount -= 1 }
             if partitions[partition].remainingCount <= 0 {
@@ -403,7 +403,8 @@ package struct Workload: Sendable {
                 let fitsScript = SpreadRequest.fitsScript(
                     operation, after: partitions[partition].history, now: now)
                 attempt.request = SpreadRequest(
-                    operation, names: names, fitsScript: fitsScript, &generator)
+                    operation, names: names, fitsScript: fitsScript, isBare: attempt.isBare,
+                    &generator)
             }
             prepare(operation, of: &attempt, client, &bytes)
             bytes.append(request: attempt.request?.arguments ?? operation.arguments(names: names))

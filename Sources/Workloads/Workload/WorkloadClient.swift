@@ -20,6 +20,8 @@ extension Workload {
         var operation: Operation?
         /// What such a request is answered.
         var preparedReply: Reply?
+        /// Whether a single-key read must be sent as it is, outside any script or transaction.
+        var isBare = false
         /// The number of the `WATCH` that it sends, or rests on.
         var watchNumber: Int?
         /// Its place in the partition's history while it is under way, and the node that it was sent to.
