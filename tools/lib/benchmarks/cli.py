@@ -13,20 +13,20 @@ from collections.abc import Callable, Sequence
 import harness
 
 from . import machine, method_page, network_report, page, report, scale_report
-from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, distance, element_sizes, failover, fragmentation, hung_leader, idle,
-                   imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling, scale,
-                   snapshots, standalone_port, thread_scaling, throughput)
+from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, distance, element_sizes, failover, fragmentation, hung_leader,
+                   idle, imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
+                   scale, snapshots, standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution. The manual's main rows come first, so that an interrupted run has them.
 JOBS = (applications, standalone_port, cpu_cost, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key,
         thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds,
-        proxy_reads, scale, distance)
+        proxy_reads, cloud, scale, distance)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
 GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS,
-          "scale": scale.ROWS, "distance": distance.ROWS}
+          "cloud": cloud.ROWS, "scale": scale.ROWS, "distance": distance.ROWS}
 FULL = Options(quick=False, rounds=5, seconds=4, failovers=10, only=())
 QUICK = Options(quick=True, rounds=1, seconds=0.3, failovers=1, only=())
 PUBLISHED = Options(quick=False, rounds=3, seconds=1, failovers=3, only=page.ROWS, checks_generator=False)

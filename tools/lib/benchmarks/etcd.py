@@ -34,6 +34,13 @@ def is_healthy(port: int) -> bool:
     return False
 
 
+def is_leader(port: int) -> bool:
+    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=2)) as connection:
+        connection.request("GET", "/metrics")
+        return b"\netcd_server_is_leader 1\n" in connection.getresponse().read()
+    return False
+
+
 @contextlib.contextmanager
 def running(program: str) -> Iterator[tuple[list[int], list[int]]]:
     """Three members with default settings; yields their client ports and pids."""

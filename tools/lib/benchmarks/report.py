@@ -2,9 +2,9 @@
 from collections.abc import Sequence
 
 from . import network_report
-from .jobs import (applications, blocked_readers, builds, cache, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle, imports,
-                   keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling, snapshots,
-                   standalone_port, thread_scaling, throughput)
+from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle,
+                   imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
+                   snapshots, standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 # The single-row sections between throughput and pub/sub, in page order.
@@ -74,7 +74,7 @@ def markdown(document: Result) -> str:
         "node is compared with Redis using `appendfsync everysec`."]
     if rows := [result for result in results if "redis_benchmark_throughput" in result]:
         lines += throughput.markdown(rows)
-    for job in (applications, cpu_cost):
+    for job in (cloud, applications, cpu_cost):
         if found := results_of(document, job.ROWS):
             lines += job.markdown(found)
     for row, render in SECTIONS.items():

@@ -4,7 +4,7 @@ import os
 import pathlib
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import containers
@@ -30,6 +30,8 @@ class Hosts:
     def __init__(self, net: network.Network, folder: pathlib.Path) -> None:
         self.network, self.folder = net, folder
         self.environment = dict(os.environ)
+        # A command that each server runs under. It must leave the server its process ID.
+        self.wrapper: Sequence[str] = ()
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
     def start(self, host: int, *command: object) -> None:
@@ -37,7 +39,7 @@ class Hosts:
         directory = self.folder / str(host)
         directory.mkdir(exist_ok=True)
         with open(directory / "log", "ab") as log:
-            self.processes[host] = subprocess.Popen(network.command_on(host, *command), cwd=directory, env=self.environment,
+            self.processes[host] = subprocess.Popen(network.command_on(host, *self.wrapper, *command), cwd=directory, env=self.environment,
                                                     stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self, host: int) -> None:
