@@ -137,11 +137,9 @@ package import Primitives
         set(shortestRetransmissionTimeout, 50_000)
     }
 
-    package func perform(_ action: AcknowledgementPacer.Action) {
-        guard isOpen else { return }
-        // Any value but 0 sends a pending acknowledgement, and an even one then goes on delaying.
-        set(TCP_QUICKACK, action == .stopDelaying ? 1 : 2)
-        if action == .delay { set(TCP_QUICKACK, 0) }
+    /// Has the kernel acknowledge only every second segment, until one has waited 40 ms for the next.
+    package func delayAcknowledgements() {
+        if isOpen { set(TCP_QUICKACK, 0) }
     }
 
     /// Sets an option of TCP; an older kernel may not know it.

@@ -27,7 +27,8 @@ final class IncomingLink {
     private var spareFrames: [PeerFrame] = []
     /// `nil` from an earlier release.
     private var cipher: LinkCipher?
-    private var pacer = AcknowledgementPacer()
+    /// The reads since ``delayAcknowledgementsIfBusy()`` last ran, and when that was.
+    private var reads = (count: 0, since: Instant.zero)
     private var embargo: CopyProbation.Embargo?
 
     init(
@@ -189,11 +190,8 @@ final class IncomingLink {
         } catch {
             failure = error
         }
-        if let action = pacer.noteRead(
-            messageCount: frames.count, byteCount: bytes.count, now: SystemClock.sinceBoot)
-        {
-            connection.perform(action)
-        }
+        reads.count &+= 1
+        if reads.count == LinkLimits.busyReadCount { delayAcknowledgementsIfBusy() }
         if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
         frames.reverse()
         while let frame = frames.popLast() { shell.received(frame, from: node) }
@@ -204,6 +202,17 @@ final class IncomingLink {
             cipher.hasNewProofs = false
             if !cipher.isProven(by: shell.secrets) { ended(LinkLimits.noCommonSecret) }
         }
+    }
+
+    /// No reply carries this link's acknowledgements, so each message would cause an empty segment. On a quiet link, delaying them
+    /// would only lengthen the sender's retransmission timeout.
+    @inline(never)
+    private func delayAcknowledgementsIfBusy() {
+        let now = SystemClock.sinceBoot()
+        if now.milliseconds(since: reads.since) < LinkLimits.busyMilliseconds {
+            connection.delayAcknowledgements()
+        }
+        reads = (0, now)
     }
 
     /// Shows the other end the node's secrets, or ends if that has none of them.

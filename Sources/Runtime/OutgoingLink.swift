@@ -315,5 +315,8 @@ enum LinkLimits {
     static let probingMilliseconds = 1000
     /// How long sent bytes may go unacknowledged before the connection counts as broken.
     static let unacknowledgedMilliseconds = 3000
+    /// A link is busy if it is read so often in this time.
+    static let busyReadCount = 16
+    static let busyMilliseconds = 250
     static let noCommonSecret = "it has none of this node's current secrets"
 }

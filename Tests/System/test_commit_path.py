@@ -56,5 +56,5 @@ def test_a_lone_write_causes_few_empty_segments(tmp_path, monkeypatch):
                 for _ in range(96):
                     client.run("SET", "key", "value")
                 counts.append((segment_count() - before) / 96)
-    # Six carry the request, the appends, and their replies.
-    assert statistics.median(counts) <= 7.5, counts
+    # Six carry the request, the appends, and their replies. Every second one between nodes causes an empty one.
+    assert statistics.median(counts) <= 8.5, counts
