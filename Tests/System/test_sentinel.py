@@ -208,33 +208,16 @@ def test_stackexchange_redis_sees_its_replica_promoted(calm):
 
     with contextlib.ExitStack() as stack:
         old = agreed_master(calm)
-        demoted = handshake(old, "SE.Redis")
-        assert is_writable(demoted)
         standbys = {node["number"]: (handshake(node, "SE.Redis"), handshake(node, "redis-py")) for node in calm.nodes if node != old}
         assert not any(is_writable(client) for pair in standbys.values() for client in pair)
         with connect(old) as sentinel:
             assert sentinel.run(*FAILOVER) == b"+OK\r\n"
         new = agreed_master(calm)
         promoted, other_library = standbys.pop(new["number"])
-        assert promoted.is_closed() and demoted.is_closed()
+        assert promoted.is_closed()
         assert is_writable(handshake(new, "SE.Redis-suffix"))
         unaffected = [other_library, *standbys.popitem()[1], handshake(new, "redis-py"), handshake(old, "SE.Redis")]
         assert not any(map(is_writable, unaffected))
-
-
-@pytest.mark.parametrize(("library", "rules", "port"), [
-    ("SE.Redis", "on +@all -flushall", "replica_port"), ("redis-py", "on +@all", "plain_port"),
-    ("SE.Redis", "on +@all -info", "plain_port"), ("SE.Redis", "on +@all -client|setinfo", "plain_port"),
-    ("SE.Redis", "off +@connection", "replica_port"), ("SE.Redis", "on +sync", "replica_port")])
-def test_stackexchange_redis_is_sent_to_the_replica_port_if_it_can_learn_the_role_there(calm, library, rules, port):
-    master = agreed_master(calm)
-    with standalone(master) as admin, connect(master) as sentinel:
-        assert admin.run("ACL", "SETUSER", "dotnet", "reset", ">password", *rules.split()) == b"+OK\r\n"
-        try:
-            sentinel.run("CLIENT", "SETINFO", "lib-name", library)
-            assert strings(sentinel.run(*ADDRESS)) == ["127.0.0.1", str(master[port])]
-        finally:
-            admin.run("ACL", "DELUSER", "dotnet")
 
 
 def test_subscriptions_are_limited(calm):

@@ -16,7 +16,7 @@ struct SentinelAccess {
     private var given: [UInt8]?
     private var denials: [AccessLog.Event] = []
     /// `nil` while the node is starting.
-    private(set) var users: UserTable?
+    private var users: UserTable?
 
     init(password: [UInt8]?) { self.password = password.map { PasswordDigest(of: $0) } }
 

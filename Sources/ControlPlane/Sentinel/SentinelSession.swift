@@ -24,7 +24,6 @@ package struct SentinelSession: ~Copyable {
     private var writer = ReplyWriter()
     private var subscriptions = SentinelSubscriptions()
     private var name: [UInt8] = []
-    private var isStackExchange = false
     /// When the first request in `input` began to wait for a live master, or a new one.
     private var heldSince: Instant?
     /// While a `SENTINEL FAILOVER` waits: the epoch whose master the shell must have replaced.
@@ -151,8 +150,7 @@ package struct SentinelSession: ~Copyable {
             hold(forMilliseconds: Self.holdMilliseconds, now: now)
             if isBlocked { return }
         }
-        let shown = isStackExchange ? StackExchangeDiscovery.adapt(view, users: access.users) : view
-        try run(command, arguments, shown, now: now)
+        try run(command, arguments, view, now: now)
     }
 
     private mutating func hold(forMilliseconds limit: Int, now: Instant) {
@@ -202,11 +200,7 @@ package struct SentinelSession: ~Copyable {
         case .setName:
             try setName(arguments[1])
             writer.ok()
-        case .setInfo:
-            if text(arguments[1]).lowercased() == "lib-name" {
-                isStackExchange = StackExchangeDiscovery.isLibrary(arguments[2])
-            }
-            writer.ok()
+        case .setInfo: writer.ok()
         case .address:
             // This reply has no flags. Every client tries the next sentinel after a disconnect, but not after an error or a null.
             guard let master = view.master, !master.isDown else {

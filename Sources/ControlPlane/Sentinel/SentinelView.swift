@@ -13,8 +13,6 @@ package struct SentinelView: Equatable, Sendable {
     package var node: NodeID
     /// With its standalone port; `nil` if there is none to name.
     package var master: Instance?
-    /// The master's replica port, if every node serves StackExchange.Redis there once it is the master.
-    var masterReplicaPort: Address?
     /// Whether the master is due for replacement, and not merely late.
     var hasMasterFailed = false
     var hasSuccessor = false

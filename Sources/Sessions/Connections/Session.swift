@@ -246,7 +246,6 @@ package struct Session: ~Copyable, Sendable {
             preconditionFailure("\(origin) is not on the replica port")
         }
         origin = .client(.plain, remote: remote)
-        changeClient { $0.isPromoted = true }
     }
 
     package var takesRequests: Bool { isOpen && !isClosing }
@@ -457,8 +456,6 @@ package struct ClientState: Sendable {
     package var speaksTLS = false
     /// Whether the node has reported itself as a replica because it was cut off.
     package var hasSeenDemotion = false
-    /// Whether it has connected to the Sentinel master's replica port, and is served as on the standalone port.
-    package fileprivate(set) var isPromoted = false
     package var syncOptions = SyncOptions()
     /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
     package var isExporting = false
