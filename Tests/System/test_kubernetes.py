@@ -368,6 +368,10 @@ class TestChart:
         done = release.kubelet.run_to_completion(pod)
         assert done.returncode and "immutable" in done.stdout
 
+    def test_a_misspelled_spread_prefix_causes_a_warning(self, release):
+        self.shell(release, "martlet spread --add greting --password-file /run/secrets/martlet/password", "warning: no key of database 0 begins with")
+        self.shell(release, "martlet spread --remove greting", "spread prefixes: (none)")
+
     def test_only_an_outdated_policy_is_replaced(self, release):
         base = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic"
 

@@ -133,7 +133,7 @@ class Drill:
         standby.stop()
         self._change_credentials(STANDBY)
         standby.start()
-        wait_until(lambda: self._world.target.topology(STANDBY), WELL_SECONDS, "the standby has restarted")
+        wait_until(lambda: (self._world.target.topology(STANDBY) or {}).get("directory"), WELL_SECONDS, "the standby has restarted")
         martlet(STANDBY, "cluster", "recover", "--yes")
         wait_until(lambda: ask(STANDBY, NEW_PASSWORD, "SET", "promoted", 1) == b"+OK\r\n", WELL_SECONDS, "the standby accepts writes")
         self._tell(f"the standby has a new secret and password, and is promoted: {time.monotonic() - begin:.1f} s")

@@ -55,6 +55,7 @@ SYSTEM_PATHS = {
     "examples": "examples",
     "Sources/Admin": "console",
     "Sources/Backup": "scheduled_backups",
+    "Sources/Backup/Following": "import_sentinel",
     "Sources/Bench": "bench",
     "Sources/CatchUp": "catch_up large_transfers",
     "Sources/CLua": "arm64",

@@ -17,7 +17,7 @@ EXTENDED = """
     redis_suite following growth upgrades eviction faults containers disks libraries splits plain script_libraries
     examples partitions partitions_recovery corruption handshakes console sealing package streams loop_ports replacement instructions bench workload
     slow_node deploy redis_access system_errors redis_suite_runner no_elections bulk_libraries long_scripts large_transfers catch_up
-    proxy_libraries inventory valkey_suite scheduled_backups arm64 overload client_memory
+    proxy_libraries inventory valkey_suite scheduled_backups arm64 overload client_memory import_sentinel
     sentinel_clients cluster_clients go_client kubernetes chart scale_out search_libraries runner_commands release workflow
 """.split()
 # These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
