@@ -1,0 +1,191 @@
+"""Transactions across shards whose commands run at their keys' owners."""
+import concurrent.futures
+import itertools
+import threading
+
+import harness
+import proxies
+import pytest
+import redis
+from harness import wait_until
+from test_spread import SETTINGS, client_of, configure, raw, spread
+from test_spread_database import A, B, C
+from test_spread_loans import load
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3, SETTINGS) as nodes:
+        spread(nodes, "--add", "cache:")
+        yield nodes
+
+
+@pytest.fixture
+def client(nodes):
+    client = client_of(nodes)
+    client.flushdb()
+    return client
+
+
+def total(nodes, field):
+    return sum(client_of(nodes, number).info("everything")[field] for number in (1, 2, 3))
+
+
+def written_bytes(nodes):
+    return sum(int(open(f"/proc/{node['pid']}/io").read().split("wchar: ")[1].split()[0]) for node in nodes.nodes)  # noqa: SIM115
+
+
+def run(client, *commands):
+    pipeline = client.pipeline()
+    for words in commands:
+        pipeline.execute_command(*words)
+    return pipeline.execute(raise_on_error=False)
+
+
+@pytest.mark.parametrize("extra", [[], [("ONCE", "cache:once", "PX", 9000)], [("RENAME", B, C)]], ids=["plain", "once", "rename"])
+def test_a_large_set_stays_where_it_is(nodes, client, extra):
+    client.sadd(A, *(f"page:{number:090}" for number in range(10_000)))
+    client.set(B, 1)
+    before = written_bytes(nodes)
+    with client.pipeline() as pipeline:
+        pipeline.watch(A, B, "home")
+        pipeline.multi()
+        for words in [*extra, ("SET", "home", 1), ("SADD", A, "new"), ("SCARD", A)]:
+            pipeline.execute_command(*words)
+        assert pipeline.execute()[-2:] == [1, 10_001]
+    assert client.sismember(A, "new")
+    # The set alone has a million bytes.
+    assert written_bytes(nodes) - before < 500_000
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_replies_describe_what_the_owners_have_stored(nodes, client, protocol):
+    client = client_of(nodes, 2, protocol=protocol)
+    client.sadd(A, *range(1000))
+    popped, entry, _, deadline, fields, error, _ = run(
+        client, ("SPOP", A, 500), ("XADD", B, "*", "f", "v"), ("HSETEX", C, "PX", 90_000, "FIELDS", 1, "f", "v"),
+        ("HPEXPIRETIME", C, "FIELDS", 1, "f"), ("HGETALL", C), ("INCR", C), ("SET", "home", 1))
+    assert client.smembers(A) == set(map(str, range(1000))) - set(popped)
+    assert [found for found, _ in client.xrange(B)] == [entry]
+    assert client.execute_command("HPEXPIRETIME", C, "FIELDS", 1, "f") == deadline
+    assert fields == {"f": "v"}
+    assert "WRONGTYPE" in str(error)
+
+
+def test_a_read_only_transaction_is_not_logged(nodes, client):
+    names = [f"cache:{number}" for number in range(400)] + ["home"]
+    client.mset(dict.fromkeys(names[::2], "v"))
+    with proxies.running(nodes) as proxy:
+        for reader in [client_of(nodes, 2), redis.Redis("127.0.0.1", proxy.port, decode_responses=True)]:
+            before = total(nodes, "martlet_entries_applied")
+            for _ in range(30):
+                assert run(reader, *(("GET", name) for name in names)) == ["v", None] * 200 + ["v"]
+            # A loan would take hundreds. The margin is for a shard's own entries.
+            assert total(nodes, "martlet_entries_applied") - before < 30
+
+
+def test_readers_find_a_moving_token_exactly_once(nodes, client):
+    places = [A, B, "home", C]
+    client.set(A, "token")
+    moves = itertools.pairwise(itertools.cycle(places))
+    readers = [client_of(nodes, number) for number in (1, 2, 3)]
+
+    def move(_):
+        source, target = next(moves)
+        assert run(client, ("DEL", source), ("SET", target, "token")) == [1, True]
+
+    def read(reader):
+        return [run(reader, *(("GET", place) for place in places)).count("token") for _ in range(150)]
+
+    with load(move, 1), concurrent.futures.ThreadPoolExecutor(3) as pool:
+        assert set(itertools.chain(*pool.map(read, readers))) == {1}
+
+
+@pytest.mark.parametrize("watched", ["home", C])
+def test_clients_that_abort_leave_no_trace_in_the_replies_of_others(nodes, client, watched):
+    numbers = []
+
+    def work(number):
+        with client_of(nodes, number % 3 + 1).pipeline() as pipeline:
+            for _ in range(8):
+                try:
+                    if number % 2:
+                        pipeline.watch(watched)
+                        pipeline.multi()
+                        pipeline.incr(watched)
+                    numbers.append(pipeline.incr(A).rpush(B, number).execute()[-2:])
+                except redis.WatchError:
+                    continue
+
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        list(pool.map(work, range(50)))
+    assert 200 < len(numbers) < 400
+    assert sorted(numbers) == [[number, number] for number in range(1, len(numbers) + 1)]
+    assert (client.get(A), client.llen(B), client.get(watched)) == (str(len(numbers)), len(numbers), str(len(numbers) - 200))
+
+
+def test_an_aborted_transaction_is_not_heard_of(nodes, client):
+    configure(nodes, "notify-keyspace-events", "KA")
+    try:
+        with raw(nodes, 2) as subscriber, raw(nodes, 3) as blocked, client.pipeline() as pipeline:
+            subscriber.run("SUBSCRIBE", f"__keyspace@0__:{A}")
+            blocked.send("BLPOP", A, "0")
+            wait_until(lambda: total(nodes, "blocked_clients"), 30, "the client is blocked")
+            pipeline.watch("home")
+            client.set("home", 1)
+            pipeline.multi()
+            with pytest.raises(redis.WatchError):
+                pipeline.lpush(A, "aborted").incr(B).execute()
+            assert run(client, ("RPUSH", A, "committed"), ("INCR", B)) == [1, 1]
+            assert blocked.reply().endswith(b"committed\r\n")
+            assert [subscriber.reply().split()[-1] for _ in range(2)] == [b"rpush", b"lpop"]
+    finally:
+        configure(nodes, "notify-keyspace-events", "")
+
+
+def test_shipped_commands_are_counted_once(nodes, client):
+    client.config_resetstat()
+    run(client, ("HINCRBY", A, "f", 1), ("HINCRBY", B, "f", "x"), ("HLEN", A), ("HLEN", C))
+    run(client, ("HLEN", A), ("HLEN", B))
+    counts = client.info("commandstats")
+    assert (counts["cmdstat_hincrby"]["calls"], counts["cmdstat_hincrby"]["failed_calls"]) == (2, 1)
+    assert (counts["cmdstat_hlen"]["calls"], counts["cmdstat_exec"]["calls"]) == (4, 2)
+
+
+def test_a_write_pause_holds_a_transaction_that_writes_only_at_owners(nodes, client):
+    with raw(nodes, 2) as writer:
+        client.client_pause(60_000, all=False)
+        try:
+            writer.send_raw(b"".join(map(harness.request, [("MULTI",), ("INCR", A), ("INCR", B), ("EXEC",)])))
+            for _ in range(20):
+                assert run(client, ("GET", A), ("GET", B)) == [None, None]
+        finally:
+            client.client_unpause()
+        assert [writer.reply() for _ in range(4)][-1] == b"*2\r\n:1\r\n:1\r\n"
+
+
+def test_a_command_that_allocates_much_borrows_its_key(client):
+    assert run(client, ("SETRANGE", A, 6_000_000, "x"), ("INCR", B), ("STRLEN", A)) == [6_000_001, 1, 6_000_001]
+    assert (client.strlen(A), client.get(B)) == (6_000_001, "1")
+
+
+def test_a_transaction_of_more_keys_than_a_loan_holds_lets_others_pass(nodes, client):
+    names = [f"cache:many:{number}" for number in range(120_000)]
+    for first in range(0, len(names), 20_000):
+        client.mset(dict.fromkeys(names[first:first + 20_000], ""))
+    other, count = client_of(nodes, 3), itertools.count(1)
+    started = threading.Event()
+
+    def increment(_):
+        number = next(count)
+        assert run(other, ("INCR", A), ("INCR", B)) == [number, number]
+        started.set()
+
+    with load(increment, 1), raw(nodes, 2) as deleter:
+        started.wait(30)
+        requests = [("MULTI",), *(("DEL", name) for name in names), ("EXEC",)]
+        sender = threading.Thread(target=deleter.send_raw, args=[b"".join(map(harness.request, requests))])
+        sender.start()
+        assert [deleter.reply() for _ in requests][-1] == b"*120000\r\n" + b":1\r\n" * len(names)
+        sender.join()
+    assert client.dbsize() == 2
