@@ -208,9 +208,11 @@ extension Replicas {
             return waitForMemory(requester, now: now, using: &services)
         }
         var memoryTerm: ScriptTerms.Memory = terms.isMemoryFull ? .full : .available
-        if request.bytes.count + growth >= view.certainRoom - memory.awaitedGrowth {
+        let byteCount = request.bytes.count + growth + terms.extraByteCount
+        if byteCount >= view.certainRoom - memory.awaitedGrowth {
             switch checkMemory(
-                for: request, row, in: location.database, of: shard, growth: growth,
+                for: request, row, byteCount: byteCount, in: location.database, of: shard,
+                growth: growth,
                 addsEvents: addsEvents, term: memoryTerm, isDiskFull: view.lacksRoom,
                 hadDryRun: mayDryRun, requester, now: now, using: &services)
             {
@@ -232,6 +234,10 @@ extension Replicas {
                 admitted: request, row, operation, at: location, kind: terms.kind, to: shard,
                 for: requester.session, estimate: estimate, addsEvents: addsEvents,
                 term: memoryTerm, now: now, &services)
+            if terms.extraByteCount < 0 {
+                shards[shard].open.loanByteCount -= terms.extraByteCount
+                memory.awaitedGrowth += terms.extraByteCount
+            }
         }
         return .accepted
     }
@@ -275,11 +281,11 @@ extension Replicas {
     /// Checks a write that exceeds ``RaftView/certainRoom`` against the memory limits and reserves.
     @inline(never)
     private mutating func checkMemory(
-        for request: borrowing Request, _ row: Int, in database: DatabaseID, of shard: ShardIndex,
+        for request: borrowing Request, _ row: Int, byteCount: Int, in database: DatabaseID,
+        of shard: ShardIndex,
         growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, isDiskFull: Bool, hadDryRun: Bool,
         _ requester: Requester, now: Moment, using services: inout LoopServices
     ) -> MemoryVerdict {
-        let byteCount = request.bytes.count + growth
         var term = term
         let isExempt =
             growth == 0

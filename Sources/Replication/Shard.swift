@@ -48,7 +48,7 @@ package struct Batch: Sendable {
     var readBytes: [UInt8] = []
     /// About how many bytes the writes will add beyond those of their requests.
     package var growth = 0
-    /// The bytes of loan steps that carry values.
+    /// The bytes of other shards' values in loan steps and transactions.
     var loanByteCount = 0
     /// The number of the shard's last operation when the batch was closed; a shard numbers its operations from 1.
     package var lastOperation: UInt64 = 0

@@ -8,5 +8,8 @@ package struct WriteTerms {
     /// Whether a loan is open for the write, and would close if the write waited for the ``WorkWindow``.
     package var hasBorrowedKey = false
 
+    /// What it needs beyond its own size: less for the replies in a transaction's remainder, and more for the writes that `room` announces.
+    package var extraByteCount = 0
+
     package init() {}
 }

@@ -70,7 +70,9 @@ package struct ValidatedRead {
         guard services.executor.parseKept(request.span, into: &frame) != nil else {
             preconditionFailure("a request that was kept can't be read")
         }
-        let reply = plan.reply(to: Request(bytes: request.span, frame: frame), replies: results)
+        guard
+            let reply = plan.reply(to: Request(bytes: request.span, frame: frame), replies: results)
+        else { return freeze() }
         guard votes.count > 1 else { return Self.answer(reply) }
         phase = .validating(reply: reply)
         return .ask(round { votes[$0].validation(of: plan.parts[$0].keys).words() })

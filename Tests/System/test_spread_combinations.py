@@ -123,8 +123,8 @@ def test_the_token_of_a_free_lock_rises_across_moves(lagging):
 
 
 @pytest.mark.parametrize("limit", [{"maxmemory-policy": "allkeys-lru", "maxmemory": "8mb"}, {"maxmemory-databases": "0:allkeys-lru:12mb"}])
-@pytest.mark.parametrize("command", [("TTL",), ("EXPIRE", 9999)])
-def test_borrowed_values_evict_nothing(nodes, client, limit, command):
+@pytest.mark.parametrize(("command", "borrows"), [(("TTL",), True), (("EXPIRE", 9999), True), (("GETEX", "EX", 9999), False)])
+def test_the_values_of_other_shards_evict_nothing(nodes, client, limit, command, borrows):
     keys = [key for number in range(600) if shard_of(key := f"cache:{number}")][:400 if "maxmemory" in limit else 330]
     for key in keys:
         client.set(key, "x" * (15_000 if "maxmemory" in limit else 10_000))
@@ -135,7 +135,9 @@ def test_borrowed_values_evict_nothing(nodes, client, limit, command):
             pipeline = client.pipeline()
             for key in keys:
                 pipeline.execute_command(command[0], key, *command[1:])
-            pipeline.execute()
+            if borrows:
+                pipeline.eval("return 1", 0)
+            pipeline.set("home", 2).execute()
         nodes.wait_reported()
         assert client.dbsize() == count
 
@@ -261,7 +263,7 @@ def test_the_events_of_a_key_keep_their_order_across_loans(nodes, client):
             try:
                 for _ in range(5):
                     writer.set(key, 1)
-                    writer.pipeline().delete(key).incr("logouts").execute()
+                    writer.eval("return redis.call('del', KEYS[2])", 2, "logouts", key)
             finally:
                 nodes.resume(bystander)
             assert [subscriber.reply().split()[-1] for _ in range(10)] == [b"set", b"del"] * 5

@@ -288,8 +288,8 @@ def test_a_transaction_wakes_clients_on_other_shards(nodes, client):
 
 def test_large_values_travel_in_pages(client):
     values = {name: name * 150_000 for name in NAMES}
-    client.pipeline().mset(values).execute()
-    assert client.pipeline().mget(NAMES).execute() == [list(values.values())] == [client.mget(NAMES)]
+    assert client.msetnx(values)
+    assert client.eval("return redis.call('mget', unpack(KEYS))", len(NAMES), *NAMES) == list(values.values()) == client.mget(NAMES)
 
 
 def test_a_transaction_respects_the_quota_of_other_shards(nodes, client):

@@ -42,7 +42,8 @@ def run(client, *commands):
     return pipeline.execute(raise_on_error=False)
 
 
-@pytest.mark.parametrize("extra", [[], [("ONCE", "cache:once", "PX", 9000)], [("RENAME", B, C)]], ids=["plain", "once", "rename"])
+@pytest.mark.parametrize("extra", [[], [("ONCE", "cache:once", "PX", 9000)], [("RENAME", B, C)], [("EXISTS", A, B, "home")]],
+                         ids=["plain", "once", "rename", "split"])
 def test_a_large_set_stays_where_it_is(nodes, client, extra):
     client.sadd(A, *(f"page:{number:090}" for number in range(10_000)))
     client.set(B, 1)
@@ -70,6 +71,38 @@ def test_replies_describe_what_the_owners_have_stored(nodes, client, protocol):
     assert client.execute_command("HPEXPIRETIME", C, "FIELDS", 1, "f") == deadline
     assert fields == {"f": "v"}
     assert "WRONGTYPE" in str(error)
+
+
+@pytest.mark.parametrize("home", [[], ["home"]])
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_commands_of_several_slots_are_merged(nodes, client, home, protocol):
+    client = client_of(nodes, 3, protocol=protocol)
+    keys = [A, *home, "cache:absent", B, A, *(f"{name}:absent" for name in home)]
+    values = [None if "absent" in key else key for key in keys]
+    pairs = [word for key in filter(None, values) for word in (key, key)]
+    assert run(client, ("MSET", A, 0, *pairs), ("MGET", *keys), ("EXISTS", *keys)) == [True, values, 3 + len(home)]
+    assert run(client, ("MGET", *keys)) == [values]
+    assert run(client, ("DEL", *keys), ("TOUCH", *keys)) == [2 + len(home), 0]
+    assert client.dbsize() == 0
+
+
+def test_a_split_command_that_fails_at_one_owner_has_no_effect(client):
+    client.execute_command("STREAM.SET", B, "PARTITIONS", 2)
+    client.mset({A: 1, "home": 1})
+    error, count = run(client, ("DEL", A, B, "home"), ("INCR", C))
+    assert "sharded" in str(error)
+    assert (count, client.mget(A, "home", C)) == (1, ["1", "1", "1"])
+
+
+def test_shipped_writes_must_fit_their_owner(nodes, client):
+    configure(nodes, "maxmemory-databases", "0:noeviction:4mb")
+    try:
+        with pytest.raises(redis.ResponseError, match="quota|maxmemory"):
+            run(client, ("SET", A, "x" * 900_000), ("INCR", B))
+        assert client.dbsize() == 0
+        assert run(client, ("SET", A, "x" * 100_000), ("INCR", B)) == [True, 1]
+    finally:
+        configure(nodes, "maxmemory-databases", "")
 
 
 def test_a_read_only_transaction_is_not_logged(nodes, client):
@@ -146,10 +179,11 @@ def test_an_aborted_transaction_is_not_heard_of(nodes, client):
 def test_shipped_commands_are_counted_once(nodes, client):
     client.config_resetstat()
     run(client, ("HINCRBY", A, "f", 1), ("HINCRBY", B, "f", "x"), ("HLEN", A), ("HLEN", C))
-    run(client, ("HLEN", A), ("HLEN", B))
+    run(client, ("HLEN", A), ("HLEN", B), ("EXISTS", A, B, C))
+    run(client, ("EXISTS", A, B, "home"), ("DEL", A, B, C))
     counts = client.info("commandstats")
     assert (counts["cmdstat_hincrby"]["calls"], counts["cmdstat_hincrby"]["failed_calls"]) == (2, 1)
-    assert (counts["cmdstat_hlen"]["calls"], counts["cmdstat_exec"]["calls"]) == (4, 2)
+    assert [counts[f"cmdstat_{name}"]["calls"] for name in ("hlen", "exists", "del", "exec")] == [4, 2, 1, 3]
 
 
 def test_a_write_pause_holds_a_transaction_that_writes_only_at_owners(nodes, client):

@@ -37,6 +37,19 @@ package struct TransactionDecision {
             predecessors: predecessors)
     }
 
+    /// Whether the bytes are the start of a transaction that has one.
+    package static func isIn(encoded bytes: Span<UInt8>) -> Bool {
+        // The lines have the count of words, the name's size, the name and the header's size.
+        var starts = [0]
+        for index in 0..<min(bytes.count, 64) where bytes[index] == UInt8(ascii: "\n") {
+            starts.append(index + 1)
+        }
+        guard starts.count > 4, starts[3] - starts[2] > 2, starts[4] - starts[3] > 3,
+            TransactionRequest.Name(bytes.extracting(starts[2]..<starts[3] - 2))?.isWrite == true
+        else { return false }
+        return bytes.extracting(starts[3] + 1..<starts[4] - 2).decimalInteger() ?? 0 > start
+    }
+
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: loan)
         bytes.append(littleEndian: number)

@@ -116,6 +116,10 @@ extension LoopCore {
             return services.refuse(requester, .outOfMemory)
         }
         var passesWritePause = false
+        if command.splitting != nil, services.cluster.spreads(location.database), request.count > 2
+        {
+            noteSlots(of: request, row, index)
+        }
         if command.isScriptOrFlush {
             if command.mayRunScript { services.connections[index].transaction.hasScript = true }
             passesWritePause = pause(holdingWrite: request, row: row, now: now) == .all
@@ -149,6 +153,17 @@ extension LoopCore {
             isWrite: kind.isWrite, mayGrow: command.mayGrow || isMessage, at: location,
             isKeyless: isKeyless, passesWritePause: passesWritePause)
         return answerQueued(requester)
+    }
+
+    /// A command's location doesn't tell whether all its keys are on the home shard, or in several slots.
+    @inline(never)
+    private mutating func noteSlots(
+        of request: borrowing Request, _ row: Int, _ index: SessionIndex
+    ) {
+        let rules = services.cluster.spreadRules
+        if services.executor.table.rows[row].slot(of: request, by: rules, else: nil) == .crossSlot {
+            services.connections[index].transaction.spansSlots = true
+        }
     }
 
     private mutating func answerQueued(_ requester: Requester) -> Disposition {

@@ -558,10 +558,12 @@ struct KeyBorrower {
     // MARK: Requests
 
     private mutating func sendParts(of round: inout ShippedRound, in id: UInt64) {
-        let room = round.hasWrites ? [words(KeyLoanRequest(.room))] : []
-        for (index, slot, keys, payload) in round.takeParts() {
-            let prepare = words(KeyLoanRequest(.prepare, id: id, names: keys), payload)
-            outgoing.append((room + [prepare], slot, .prepare(id, part: index, slot)))
+        for shipment in round.takeShipments() {
+            let room = KeyLoanRequest(.room, id: UInt64(shipment.storedByteCount))
+            let prepare = KeyLoanRequest(.prepare, id: id, names: shipment.keys)
+            let steps = (room.id > 0 ? [words(room)] : []) + [words(prepare, shipment.payload)]
+            outgoing.append(
+                (steps, shipment.slot, .prepare(id, part: shipment.part, shipment.slot)))
         }
     }
 

@@ -262,7 +262,7 @@ struct KeyGate {
                 return .wait
             }
             var terms = WriteTerms()
-            terms.hasBorrowedKey = true
+            (terms.hasBorrowedKey, terms.extraByteCount) = (true, -admission.replyByteCount)
             if let cause = admission.memoryError ?? want?.memoryError,
                 let error = Self.refusal(
                     of: request, row, for: cause, on: shard, replicas, services)
@@ -376,6 +376,7 @@ struct KeyGate {
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan
+        if loan.step == .room { terms.extraByteCount = Int(clamping: loan.id) }
         return .admit(terms)
     }
 

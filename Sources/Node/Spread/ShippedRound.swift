@@ -31,13 +31,22 @@ struct ShippedRound {
         fileprivate(set) var operation: UInt64?
     }
 
+    /// A part on its way to its owner.
+    struct Shipment {
+        let part: Int
+        let slot: SlotID
+        fileprivate(set) var keys: [[UInt8]] = []
+        fileprivate(set) var payload: [UInt8] = []
+        fileprivate(set) var storedByteCount = 0
+    }
+
     private struct Part {
         var slots: ClosedRange<SlotID>
         var entries: [(member: Int, part: Int)] = []
         var preparedAt: UInt64 = 0
     }
 
-    private static let limit = (keyCount: 8192, byteCount: 4 << 20)
+    private static let limit = (keyCount: 8192, byteCount: 1 << 20)
     /// How many parts are in flight. Sending all of a large transaction at once would stall the event loop.
     private static let windowPartCount = 16
 
@@ -61,7 +70,6 @@ struct ShippedRound {
     var keyCount: Int { writtenKeys.count + readKeys.count }
     var hasUnsentParts: Bool { sentCount < parts.count }
     var hasUncommittedParts: Bool { !uncommitted.isEmpty }
-    var hasWrites: Bool { !writtenKeys.isEmpty }
 
     /// Whether an owner may have frozen the key for this round.
     func holds(_ key: [UInt8]) -> Bool {
@@ -124,17 +132,20 @@ struct ShippedRound {
     // MARK: Votes
 
     /// The next parts to prepare.
-    mutating func takeParts() -> [(index: Int, slot: SlotID, keys: [[UInt8]], payload: [UInt8])] {
+    mutating func takeShipments() -> [Shipment] {
         let indexes = sentCount..<min(parts.count, sentCount + Self.windowPartCount)
         sentCount = indexes.upperBound
         return indexes.map { index in
-            var (keys, payload): ([[UInt8]], [UInt8]) = ([], [])
+            var shipment = Shipment(part: index, slot: parts[index].slots.lowerBound)
             for (member, part) in parts[index].entries {
-                keys += members[member].plan.parts[part].keys
-                members[member].plan.encode(part: part, as: UInt32(member), into: &payload)
+                shipment.keys += members[member].plan.parts[part].keys
+                shipment.storedByteCount += members[member].plan.parts[part].storedByteCount
+                members[member].plan.encode(part: part, as: UInt32(member), into: &shipment.payload)
             }
-            if parts[index].entries.count > 1 { keys = NameTable(keys).items.map(\.name) }
-            return (index, parts[index].slots.lowerBound, keys, payload)
+            if parts[index].entries.count > 1 {
+                shipment.keys = NameTable(shipment.keys).items.map(\.name)
+            }
+            return shipment
         }
     }
 
@@ -146,7 +157,9 @@ struct ShippedRound {
         parts[index].preparedAt = votes.index
         var lastUsers = NameTable<UInt32>()
         for (position, (member, part)) in entries.enumerated() {
-            if let memoryError { members[member].votes.memoryError = memoryError }
+            if let memoryError, members[member].plan.parts[part].storedByteCount > 0 {
+                members[member].votes.memoryError = memoryError
+            }
             guard !votes.isTooLarge else {
                 members[member].votes.isTooLarge = true
                 continue

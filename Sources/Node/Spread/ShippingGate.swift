@@ -26,6 +26,7 @@ struct ShippingGate {
         let plan: TransactionPlan
         let decision: TransactionDecision
         let remainder: [UInt8]
+        let replyByteCount: Int
         let memoryError: CommandError?
     }
 
@@ -54,7 +55,7 @@ struct ShippingGate {
             ?? TransactionPlan(
                 of: request, isWrite: services.executor.table.rows[row].kind.isWrite,
                 version: services.connections[session].version, by: machine.spreadRules,
-                services.cluster.metadata.slotTable, homeSlots: machine.slots)
+                services.cluster.metadata.slotTable, home: machine)
         guard plan.advance(through: request, services.executor) else {
             drafts[session] = (fingerprint, now, plan)
             return .giveWay
@@ -95,15 +96,18 @@ struct ShippingGate {
         let decision = TransactionDecision(
             loan: loan, number: number, isAborted: member.votes.isAborted,
             predecessors: predecessors)
-        let remainder = member.plan.remainder(
-            of: request, replies: member.votes.replies, decision,
-            keepsHashes: services.executor.beginsWithOnce(row, request))
+        guard
+            let (remainder, replyByteCount) = member.plan.remainder(
+                of: request, replies: member.votes.replies, decision,
+                keepsHashes: services.executor.beginsWithOnce(row, request))
+        else { return .borrow }
         if hasFailedPredecessor, !endsAtHome(remainder, on: shard, replicas, services) {
             return .requeue
         }
         return .admit(
             Admission(
                 plan: member.plan, decision: decision, remainder: remainder,
+                replyByteCount: replyByteCount,
                 memoryError: member.votes.memoryError))
     }
 

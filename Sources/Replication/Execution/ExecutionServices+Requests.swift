@@ -424,6 +424,7 @@ extension ExecutionServices where Self: ~Copyable {
         if context.report.isSuspended || context.report.wait != nil { return }
         spentByteCount += writer.replyByteCount
         if writer.isTooLong { replaceTooLongReply(isWrite: isWrite) }
+        if machine.checksOwnership { SplitCommand.merge(resultsIn: request, into: &writer) }
         // Followers have no client.
         if session == nil, !worksForClient { return }
         countCall(

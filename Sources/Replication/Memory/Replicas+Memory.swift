@@ -117,7 +117,9 @@ extension Replicas {
         machine.forgetFreedGarbage()
         let garbage = machine.countedGarbageByteCount
         // On its way to become data.
-        let coming = shards[index].comingByteCount + machine.requestInParts.dataByteCount
+        let coming =
+            shards[index].comingByteCount + machine.requestInParts.dataByteCount
+            + machine.ledger.prepared.storedByteCount
         let held = machine.memoryByteCount + coming
         memory.own.used += held + garbage + countMissing(index, beyond: held, now: now)
         memory.own.garbage += garbage

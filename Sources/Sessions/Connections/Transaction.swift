@@ -22,7 +22,7 @@ package struct Transaction: Sendable {
     /// Whether it begins with `ONCE`.
     package private(set) var isOnce = false
     /// Whether its watched keys and commands are in several slots.
-    package private(set) var spansSlots = false
+    package var spansSlots = false
     /// The widest flush that is queued, for the log.
     package var flush: SessionCommand?
     /// Where all of the keys are; `nil` while there is none.

@@ -52,7 +52,7 @@ package struct KeyLedger {
     /// How many keys were ever borrowed, and loans with shipped commands opened.
     package private(set) var takenCount: UInt64 = 0
     var arrivals = KeyArrivals()
-    var prepared = PreparedParts()
+    package internal(set) var prepared = PreparedParts()
     package var decisions = LoanDecisions()
     /// The memory of the borrowed values that their owners account for. It is not replicated.
     private(set) var copiedByteCount = 0

@@ -11,7 +11,7 @@ package struct KeyLoanRequest {
     package static var keyLimit: Int { 100_000 }
 
     package let step: KeyLoanStep
-    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time,
+    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,
     /// and for `validate` the ``PartVotes/removalMark``.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
@@ -54,9 +54,10 @@ package struct KeyLoanRequest {
         return [Array(step.name.utf8), header, list, payload]
     }
 
-    /// Whether the bytes are the start of a step that carries values.
+    /// Whether the bytes are the start of a request that carries other shards' values: in a loan, or as replies in a transaction.
     package static func carriesValues(_ bytes: Span<UInt8>) -> Bool {
         carriers.contains { bytes.extracting(first: $0.count).isSame(as: $0.span) }
+            || TransactionDecision.isIn(encoded: bytes)
     }
 
     private static let carriers = [KeyLoanStep.take, .return].map {

@@ -118,11 +118,11 @@ package struct KeyOwnership {
             return
         }
         guard let queued = TransactionRequest.queued(in: request) else { return }
-        for index in 2..<queued.lowerBound where plan?.ships(wordAt: index) != true {
+        for index in 2..<queued.lowerBound where plan?.keeps(wordAt: index) != false {
             add(request[index].extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount))
         }
         var frame = RequestFrame()
-        for index in queued where plan?.ships(wordAt: index) != true {
+        for index in queued where plan?.keeps(wordAt: index) != false {
             switch TransactionRequest.Queued(request[index]) {
             case .command?, .condition?, .once?: break
             case .reply?, .denied?, nil: continue
@@ -135,6 +135,10 @@ package struct KeyOwnership {
             else { continue }
             add(Request(bytes: bytes, frame: frame), row: row, isAtomic: true, executor)
             if executor.table.rows[row].kind.isWrite { hasWrite = true }
+        }
+        for share in plan?.homeShares ?? [] {
+            guard let row = executor.parseKept(share.span, into: &frame) else { continue }
+            add(Request(bytes: share.span, frame: frame), row: row, isAtomic: true, executor)
         }
     }
 

@@ -77,7 +77,7 @@ struct PartExecution {
 
     /// Each command of a step draws other numbers.
     private static func seed(
-        of command: (slot: SlotID, bytes: Range<Int>), _ context: borrowing ExecutionContext
+        of command: ShippedTransaction.Command, _ context: borrowing ExecutionContext
     ) -> UInt64 {
         SplitMix64.mix(SplitMix64.mix(~context.seed) &+ UInt64(command.bytes.lowerBound))
     }
@@ -95,7 +95,7 @@ struct PartExecution {
         var writer = ReplyWriter()
         var frame = RequestFrame()
         var replyByteCount = 0
-        var reads: [(row: Int, hasFailed: Bool, hits: Int, misses: Int)] = []
+        var reads: [(row: Int?, hasFailed: Bool, hits: Int, misses: Int)] = []
         for transaction in transactions where !votes.isTooLarge {
             guard !hasChanged(transaction.watched, in: payload, &inner) else {
                 votes.replies.append(nil)
@@ -120,7 +120,11 @@ struct PartExecution {
                     executor.write(row, request, on: machine, &inner, into: &writer)
                 } else {
                     executor.read(row, request, on: machine, &inner, into: &writer)
-                    reads.append((row, writer.isError, inner.report.hits, inner.report.misses))
+                    reads.append(
+                        (
+                            command.isCounted ? row : nil, writer.isError, inner.report.hits,
+                            inner.report.misses
+                        ))
                 }
                 try context.willWork(inner.report.isSuspended ? .max : 0)
                 try charge(inner.report.work + writer.replyByteCount, to: &context)
@@ -136,7 +140,7 @@ struct PartExecution {
         context.report.sawUncertainDeadline = inner.report.sawUncertainDeadline
         // Such a read runs again. Writes are counted at `commit`.
         for read in reads where context.isBound || !inner.report.sawUncertainDeadline {
-            executor.calls.count(read.row, failed: read.hasFailed)
+            if let row = read.row { executor.calls.count(row, failed: read.hasFailed) }
             executor.calls.scriptLookups.hits += read.hits
             executor.calls.scriptLookups.misses += read.misses
         }
@@ -182,7 +186,7 @@ struct PartExecution {
         _ transactions: [ShippedTransaction], in payload: [UInt8], for loan: KeyLoanRequest,
         _ context: borrowing ExecutionContext, _ executor: borrowing CommandExecutor
     ) {
-        var writes: [PreparedParts.Write] = []
+        var (writes, storedByteCount) = ([PreparedParts.Write](), 0)
         var frame = RequestFrame()
         for transaction in transactions {
             for command in transaction.commands {
@@ -190,10 +194,12 @@ struct PartExecution {
                 guard let row = executor.parseKept(bytes, into: &frame),
                     executor.table.rows[row].kind.isWrite
                 else { continue }
+                if executor.table.rows[row].needsMemory { storedByteCount += bytes.count }
                 writes.append(
                     PreparedParts.Write(
                         number: transaction.number, slot: command.slot,
-                        seed: Self.seed(of: command, context), request: [UInt8](copying: bytes)))
+                        seed: Self.seed(of: command, context), isCounted: command.isCounted,
+                        request: [UInt8](copying: bytes)))
             }
         }
         let slots = loan.names.map { SlotID(key: $0.span) }
@@ -201,7 +207,8 @@ struct PartExecution {
         machine.ledger.prepare(
             PreparedParts.Part(
                 loan: loan.id, time: context.now, featureVersion: context.featureVersion,
-                streamNodeSize: context.streamNodeSize, slots: first...last, keys: loan.names,
+                streamNodeSize: context.streamNodeSize, slots: first...last,
+                storedByteCount: storedByteCount, keys: loan.names,
                 writes: writes))
         for key in loan.names { database.keyspace.suspendExpiry(of: key.span) }
     }
@@ -262,7 +269,7 @@ struct PartExecution {
         executor.write(
             row, Request(bytes: write.request.span, frame: frame), on: machine, &context,
             into: &reply)
-        if Self.hasClient(executor, reply), !context.report.isSuspended {
+        if write.isCounted, Self.hasClient(executor, reply), !context.report.isSuspended {
             executor.calls.count(row, failed: reply.isError)
         }
         reply.dropReply()

@@ -6,12 +6,13 @@ import Primitives
 /// Invariants:
 /// - The ``KeyLedger`` has the keys of every part as lent for the part's loan.
 /// - A loan gets no further part once it has had a `commit`, so no write runs twice.
-struct PreparedParts {
+package struct PreparedParts {
     struct Write {
         /// The transaction's number within the loan.
         let number: UInt32
         let slot: SlotID
         let seed: UInt64
+        let isCounted: Bool
         let request: [UInt8]
     }
 
@@ -23,6 +24,8 @@ struct PreparedParts {
         let streamNodeSize: StreamNodeSize
         /// Covers all keys.
         let slots: ClosedRange<SlotID>
+        /// Of the writes that need memory.
+        let storedByteCount: Int
         var keys: [[UInt8]]
         var writes: [Write]
     }
@@ -35,6 +38,9 @@ struct PreparedParts {
     init() {}
 
     var isUnused: Bool { parts.isEmpty && oldestLoan == 0 && endedLoans.isEmpty }
+
+    /// About what the writes will store. It counts toward `maxmemory` until they have.
+    package var storedByteCount: Int { parts.reduce(0) { $0 + $1.storedByteCount } }
 
     func accepts(_ loan: UInt64) -> Bool { loan >= oldestLoan && !endedLoans.contains(loan) }
 
@@ -91,6 +97,7 @@ struct PreparedParts {
             bytes.append(littleEndian: part.featureVersion)
             bytes.append(sized: part.streamNodeSize.bytes)
             part.slots.encode(into: &bytes)
+            bytes.append(littleEndian: UInt32(part.storedByteCount))
             bytes.append(littleEndian: UInt32(part.keys.count))
             for key in part.keys { bytes.append(sized: key) }
             bytes.append(littleEndian: UInt32(part.writes.count))
@@ -98,6 +105,7 @@ struct PreparedParts {
                 bytes.append(littleEndian: write.number)
                 bytes.append(littleEndian: write.slot.rawValue)
                 bytes.append(littleEndian: write.seed)
+                bytes.append(write.isCounted ? 1 : 0)
                 bytes.append(sized: write.request)
             }
         }
@@ -118,7 +126,8 @@ struct PreparedParts {
             }
             var part = Part(
                 loan: loan, time: time, featureVersion: featureVersion,
-                streamNodeSize: streamNodeSize, slots: try ClosedRange(reading: &reader), keys: [],
+                streamNodeSize: streamNodeSize, slots: try ClosedRange(reading: &reader),
+                storedByteCount: Int(try reader.read(UInt32.self, "size")), keys: [],
                 writes: [])
             for _ in 0..<(try reader.read(UInt32.self, "count of prepared keys")) {
                 part.keys.append(try reader.readSized("key"))
@@ -129,6 +138,7 @@ struct PreparedParts {
                         number: try reader.read(UInt32.self, "number of a transaction"),
                         slot: SlotID(try reader.read(UInt16.self, "slot")),
                         seed: try reader.read(UInt64.self, "seed"),
+                        isCounted: try reader.read(UInt8.self, "flag") == 1,
                         request: try reader.readSized("write")))
             }
             parts.append(part)

@@ -11,13 +11,17 @@ struct ShippedTransaction {
     enum WordKind: UInt8 {
         case watched = 0
         case command = 1
+        /// A further share of a ``SplitCommand``, which the statistics don't count.
+        case share = 2
     }
+
+    typealias Command = (slot: SlotID, bytes: Range<Int>, isCounted: Bool)
 
     let number: UInt32
     let version: RESPVersion
     /// Ranges of the payload.
     private(set) var watched: [Range<Int>] = []
-    private(set) var commands: [(slot: SlotID, bytes: Range<Int>)] = []
+    private(set) var commands: [Command] = []
 
     static func append(
         _ word: Span<UInt8>, as kind: WordKind, at slot: SlotID, to words: inout [UInt8]
@@ -50,7 +54,8 @@ struct ShippedTransaction {
                 let slot = SlotID(try words.read(UInt16.self, "slot"))
                 switch kind {
                 case .watched?: transaction.watched.append(try skipSized(&words))
-                case .command?: transaction.commands.append((slot, try skipSized(&words)))
+                case .command?, .share?:
+                    transaction.commands.append((slot, try skipSized(&words), kind == .command))
                 case nil: throw DecodingFailure(what: "kind of a word", offset: words.offset)
                 }
             }

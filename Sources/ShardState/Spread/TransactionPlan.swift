@@ -6,8 +6,8 @@ import Topology
 
 /// Divides a transaction across shards into the parts that the keys' owners execute (docs/internals/spread.md).
 ///
-/// A command or watched key is *shipped* if its keys are in one hash slot of another shard. The others stay in the request, and the home
-/// shard borrows their keys.
+/// A command or watched key is *shipped* if its keys are in one hash slot of another shard, and a ``SplitCommand`` key by key. The others
+/// stay in the request, and the home shard borrows their keys.
 ///
 /// Invariants:
 /// - No slot has both a shipped key and a borrowed one.
@@ -20,8 +20,17 @@ package struct TransactionPlan {
         package fileprivate(set) var slots: ClosedRange<SlotID>
         /// Distinct.
         package fileprivate(set) var keys: [[UInt8]] = []
+        /// Of the commands that need memory.
+        package fileprivate(set) var storedByteCount = 0
         /// See ``ShippedTransaction``.
         fileprivate var words: [UInt8] = []
+    }
+
+    private enum Route {
+        case stays
+        case shipped(part: UInt16)
+        /// An index of ``TransactionPlan/splits``.
+        case split(UInt32)
     }
 
     /// How many words ``advance(through:_:)`` examines.
@@ -36,7 +45,7 @@ package struct TransactionPlan {
     package private(set) var byteCount = 0
     /// Whether it has `WATCH`, `ONCE` or a condition.
     package private(set) var mayAbort = false
-    /// Whether a command or watched key stays in the request.
+    /// Whether a command, a share of one or a watched key stays in the request.
     package private(set) var keepsWords = false
 
     private let version: RESPVersion
@@ -44,30 +53,40 @@ package struct TransactionPlan {
     private let table: SlotTable
     private let homeSlots: ServedSlots
     private let pageSlotCount: Int
-    /// For each word so far; `nil` if it stays.
-    private var partIndexes: [UInt16?] = [nil, nil]
+    /// Off where the home shard's share could fail, or `ONCE` must recognize the command.
+    private var maySplit: Bool
+    /// For each word so far.
+    private var routes: [Route] = [.stays, .stays]
+    private var splits: [SplitCommand] = []
     private var pages = SortedMap<SlotID, UInt16>()
     private var borrowedSlots = SortedMap<SlotID, Void>()
     /// Whether a slot was found to be borrowed in this pass, so that its earlier words may have been shipped.
     private var needsSecondPass = false
 
-    /// Keys in `homeSlots` are never shipped.
+    /// With `home`, its own keys stay. Otherwise the home shard is an owner like any other.
     package init(
         of request: borrowing Request, isWrite: Bool, version: RESPVersion, by rules: SpreadRules,
-        _ table: SlotTable, homeSlots: ServedSlots = ServedSlots()
+        _ table: SlotTable, home: ReplicatedState? = nil
     ) {
         (self.isWrite, self.version) = (isWrite, version)
-        (self.rules, self.table, self.homeSlots) = (rules, table, homeSlots)
+        (self.rules, self.table, homeSlots) = (rules, table, home?.slots ?? ServedSlots())
+        maySplit = home?.numberedDatabases[0].keyspace.shardedStreamCount ?? 0 == 0
         let pageCount = max(
-            request.count / Self.pageLimit.wordCount, request.bytes.count / Self.pageLimit.byteCount
-        )
+            request.count / Self.pageLimit.wordCount,
+            request.bytes.count / Self.pageLimit.byteCount)
         pageSlotCount = SlotID.count >> min(10, Int.bitWidth - pageCount.leadingZeroBitCount)
     }
 
     /// Whether an owner gets several parts.
     package var isLarge: Bool { pageSlotCount < SlotID.count }
 
-    package func ships(wordAt position: Int) -> Bool { partIndexes[position] != nil }
+    /// Whether the word stays as it is.
+    func keeps(wordAt position: Int) -> Bool {
+        if case .stays = routes[position] { true } else { false }
+    }
+
+    /// What stays of the split commands.
+    var homeShares: [[UInt8]] { splits.map(\.homeShare).filter { !$0.isEmpty } }
 
     // MARK: Planning
 
@@ -77,27 +96,27 @@ package struct TransactionPlan {
     ) -> Bool {
         guard let queued = TransactionRequest.queued(in: request) else { return true }
         var frame = RequestFrame()
-        for _ in 0..<Self.sliceWordCount {
-            if partIndexes.count == request.count {
-                guard exchange(&needsSecondPass, with: false) else { return true }
-                discardParts()
-            }
-            let word = request[partIndexes.count]
-            if partIndexes.count < queued.lowerBound {
+        var wordCount = 0
+        while routes.count < request.count || needsSecondPass {
+            guard wordCount < Self.sliceWordCount else { return false }
+            if routes.count == request.count { discardParts() }
+            let word = request[routes.count]
+            if routes.count < queued.lowerBound {
                 mayAbort = true
                 let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)
-                add(word, as: .watched, keys: [[UInt8](copying: key)])
+                add(word, as: .watched, keys: [[UInt8](copying: key)], needsMemory: false)
             } else if !add(queued: word, &frame, executor) {
                 discardParts()
                 return true
             }
+            wordCount += max(1, frame.count / 2)
         }
-        return false
+        return true
     }
 
     private mutating func discardParts() {
-        (parts, keys, byteCount) = ([], NameTable(), 0)
-        (partIndexes, pages, keepsWords) = ([nil, nil], SortedMap(), false)
+        (parts, keys, byteCount, needsSecondPass) = ([], NameTable(), 0, false)
+        (routes, splits, pages, keepsWords) = ([.stays, .stays], [], SortedMap(), false)
     }
 
     /// Returns `false` for a command that may use keys which it doesn't name. Those could be frozen for this very transaction.
@@ -106,7 +125,7 @@ package struct TransactionPlan {
     ) -> Bool {
         let kind = TransactionRequest.Queued(word)
         guard kind != .reply, kind != .denied else {
-            partIndexes.append(nil)
+            routes.append(.stays)
             return true
         }
         let bytes = word.extracting(droppingFirst: 1)
@@ -118,14 +137,24 @@ package struct TransactionPlan {
                 || executor.table.commands[index].behavior.reach == .namedKeys
         else { return false }
         if kind != .command { mayAbort = true }
+        if row.isOnce { maySplit = false }
         let command = Request(bytes: bytes, frame: frame)
+        let positions = row.keys.indices(in: command) ?? []
+        if let splitting = row.splitting, maySplit, 2...KeyLoanRequest.keyLimit ~= positions.count,
+            (command.count - 1) % row.keys.step == 0, Self.isShippable(row)
+        {
+            split(command, row, splitting, keys: positions)
+            return true
+        }
         let usesDeadLetters = row.usesDeadLetters(at: FeatureVersion.shippedCommands)
         var keys: [[UInt8]] = []
-        for position in row.keys.indices(in: command) ?? [] {
+        for position in positions {
             keys += KeyFamily.members(
                 of: command.copy(position), includingDeadLetters: usesDeadLetters)
         }
-        add(bytes, as: kind == .command && Self.isShippable(row) ? .command : nil, keys: keys)
+        add(
+            bytes, as: kind == .command && Self.isShippable(row) ? .command : nil, keys: keys,
+            needsMemory: row.needsMemory)
         return true
     }
 
@@ -137,46 +166,106 @@ package struct TransactionPlan {
 
     /// `kind` is `nil` for a word that can't be shipped.
     private mutating func add(
-        _ word: Span<UInt8>, as kind: ShippedTransaction.WordKind?, keys names: [[UInt8]]
+        _ word: Span<UInt8>, as kind: ShippedTransaction.WordKind?, keys names: [[UInt8]],
+        needsMemory: Bool
     ) {
-        var (slots, isMoving): ([SlotID], Bool) = ([], false)
+        guard let kind, let slot = destination(of: names) else {
+            routes.append(.stays)
+            return keep(names)
+        }
+        let part = ship(word, as: kind, keys: names, at: slot, needsMemory: needsMemory)
+        routes.append(.shipped(part: part))
+    }
+
+    private mutating func split(
+        _ command: borrowing Request, _ row: DispatchTable.Row, _ splitting: Splitting,
+        keys positions: [Int]
+    ) {
+        var families: [[[UInt8]]] = []
+        for position in positions {
+            families.append(
+                KeyFamily.members(of: command.copy(position), includingDeadLetters: false))
+        }
+        let slots = families.map(destination)
+        guard slots.contains(where: { $0 != slots[0] }) else {
+            return add(
+                command.bytes, as: .command, keys: families.flatMap { $0 },
+                needsMemory: row.needsMemory)
+        }
+        let (wordCount, sharedStart) = (row.keys.step, (positions.last ?? 0) + row.keys.step)
+        let kept = positions.indices.filter { slots[$0] == nil }
+        var (shares, isCounted): ([UInt16?], Bool) = ([], !kept.isEmpty)
+        for index in positions.indices {
+            guard let slot = slots[index] else {
+                shares.append(nil)
+                keep(families[index])
+                continue
+            }
+            let share = SplitCommand.share(
+                of: command, keys: [positions[index]], wordCount: wordCount,
+                sharedStart: sharedStart)
+            shares.append(
+                ship(
+                    share.span, as: exchange(&isCounted, with: true) ? .share : .command,
+                    keys: families[index], at: slot, needsMemory: row.needsMemory))
+        }
+        let homeShare =
+            kept.isEmpty
+            ? []
+            : SplitCommand.share(
+                of: command, keys: kept.map { positions[$0] }, wordCount: wordCount,
+                sharedStart: sharedStart)
+        routes.append(.split(UInt32(splits.count)))
+        splits.append(SplitCommand(splitting: splitting, parts: shares, homeShare: homeShare))
+    }
+
+    /// The one slot of the keys, if they can be shipped there.
+    private func destination(of names: [[UInt8]]) -> SlotID? {
+        var found: SlotID?
         for name in names {
             let placement = rules.placement(of: name.span)
-            if case .moving = placement { isMoving = true }
-            let slot = placement == .home ? SpreadRules.homeSlot : SlotID(key: name.span)
-            if slots.last != slot { slots.append(slot) }
+            if case .moving = placement { return nil }
+            guard found == nil || found == placement.destination else { return nil }
+            found = placement.destination
         }
-        if let kind, !isMoving, slots.count == 1, !homeSlots.serves(slots[0]),
-            borrowedSlots.index(of: slots[0]) == nil, let range = table.range(of: slots[0])
-        {
-            return ship(word, as: kind, keys: names, at: slots[0], rangeStart: range.first)
-        }
-        partIndexes.append(nil)
+        guard let found, !homeSlots.serves(found), borrowedSlots.index(of: found) == nil,
+            table.range(of: found) != nil
+        else { return nil }
+        return found
+    }
+
+    /// The keys stay in the request, so the home shard borrows those of other shards.
+    private mutating func keep(_ names: [[UInt8]]) {
         keepsWords = true
-        for slot in slots where !homeSlots.serves(slot) && borrowedSlots.index(of: slot) == nil {
+        for name in names where rules.placement(of: name.span) != .home {
+            let slot = SlotID(key: name.span)
+            guard !homeSlots.serves(slot), borrowedSlots.index(of: slot) == nil else { continue }
             borrowedSlots[slot] = ()
-            needsSecondPass = needsSecondPass || !parts.isEmpty
+            needsSecondPass = true
         }
     }
 
+    /// Returns the index of the word's part.
     private mutating func ship(
         _ word: Span<UInt8>, as kind: ShippedTransaction.WordKind, keys names: [[UInt8]],
-        at slot: SlotID, rangeStart: UInt16
-    ) {
-        let page = SlotID(max(rangeStart, slot.rawValue - slot.rawValue % UInt16(pageSlotCount)))
-        let index = Int(pages[page, default: UInt16(parts.count)])
+        at slot: SlotID, needsMemory: Bool
+    ) -> UInt16 {
+        let pageStart = slot.rawValue - slot.rawValue % UInt16(pageSlotCount)
+        let page = SlotID(max(table.range(of: slot)?.first ?? 0, pageStart))
+        let index = Int(pages[page] ?? UInt16(parts.count))
         if index == parts.count {
             pages[page] = UInt16(index)
             parts.append(Part(page: page, slots: slot...slot))
         }
-        partIndexes.append(UInt16(index))
         parts[index].slots = parts[index].slots.extended(to: slot...slot)
         ShippedTransaction.append(word, as: kind, at: slot, to: &parts[index].words)
         byteCount += word.count
+        if needsMemory { parts[index].storedByteCount += word.count }
         for name in names {
             let (position, isNew) = keys.insert(name.span, ())
             if isNew { parts[index].keys.append(keys.items[position].name) }
         }
+        return UInt16(index)
     }
 
     // MARK: Requests and replies
@@ -187,13 +276,16 @@ package struct TransactionPlan {
             number: number, version: version, words: parts[index].words, into: &bytes)
     }
 
-    /// The request for the home shard. `replies` has each part's ``PartVotes/replies``; an aborted transaction needs none.
+    /// The request for the home shard, and how many of its bytes are replies. `replies` has each part's ``PartVotes/replies``; an aborted
+    /// transaction needs none.
+    ///
+    /// - Returns: `nil` if a share of a split command has failed.
     package func remainder(
         of request: borrowing Request, replies: [[UInt8]], _ decision: TransactionDecision,
         keepsHashes: Bool
-    ) -> [UInt8] {
+    ) -> (bytes: [UInt8], replyByteCount: Int)? {
         let queued = TransactionRequest.queued(in: request) ?? 2..<2
-        let watchedCount = (2..<queued.lowerBound).count { !ships(wordAt: $0) }
+        let watchedCount = (2..<queued.lowerBound).count { keeps(wordAt: $0) }
         var (bytes, header): ([UInt8], [UInt8]) = ([], [])
         header.append(littleEndian: SpreadRules.homeSlot.rawValue)
         header.append(littleEndian: UInt32(watchedCount))
@@ -201,37 +293,55 @@ package struct TransactionPlan {
         bytes.append(header: "*", Int64(2 + watchedCount + queued.count))
         bytes.append(bulk: request[0])
         bytes.append(bulk: header.span)
-        var readers = replies.map { ByteReader($0) }
+        var (readers, ownByteCount) = (replies.map { ByteReader($0) }, 0)
         for position in 2..<request.count {
-            guard let part = partIndexes[position] else {
+            var reply = Self.unusedReply
+            switch routes[position] {
+            case .stays:
                 bytes.append(bulk: request[position])
+                ownByteCount += request[position].count
                 continue
+            case .shipped where !queued.contains(position): continue
+            case .shipped where decision.isAborted, .split where decision.isAborted: break
+            case .shipped(let part): reply = Self.next(in: &readers[Int(part)])
+            case .split(let index):
+                let split = splits[Int(index)]
+                guard let results = split.results(nextReply: { Self.next(in: &readers[Int($0)]) })
+                else { return nil }
+                guard split.homeShare.isEmpty else {
+                    let word = split.homeShare + results
+                    bytes.append(.command, word.span)
+                    ownByteCount += split.homeShare.count
+                    continue
+                }
+                reply = SplitCommand.merged(results, with: [])
             }
-            guard queued.contains(position) else { continue }
-            let reply = decision.isAborted ? Self.unusedReply : Self.next(in: &readers[Int(part)])
             if keepsHashes {
                 bytes.append(denied: request[position], reply: reply)
             } else {
                 bytes.append(.reply, reply.span)
             }
         }
-        return bytes
+        return (bytes, bytes.count - ownByteCount)
     }
 
-    /// The reply to a transaction without ``keepsWords``.
-    package func reply(to request: borrowing Request, replies: [[UInt8]]) -> [UInt8] {
+    /// The reply to a transaction without ``keepsWords``; `nil` if a share of a split command has failed.
+    package func reply(to request: borrowing Request, replies: [[UInt8]]) -> [UInt8]? {
         assert(!keepsWords, "a command has not run")
         let queued = TransactionRequest.queued(in: request) ?? 2..<2
         var (bytes, readers) = ([UInt8](), replies.map { ByteReader($0) })
         bytes.append(header: "*", Int64(queued.count))
         for position in queued {
             let word = request[position]
-            if let part = partIndexes[position] {
-                bytes += Self.next(in: &readers[Int(part)])
-            } else if TransactionRequest.Queued(word) == .denied {
+            switch routes[position] {
+            case .shipped(let part): bytes += Self.next(in: &readers[Int(part)])
+            case .split(let index):
+                let results = splits[Int(index)].results { Self.next(in: &readers[Int($0)]) }
+                guard let results else { return nil }
+                bytes += SplitCommand.merged(results, with: [])
+            case .stays where TransactionRequest.Queued(word) == .denied:
                 bytes.append(copying: word.extracting(TransactionRequest.deniedHeaderByteCount...))
-            } else {
-                bytes.append(copying: word.extracting(1...))
+            case .stays: bytes.append(copying: word.extracting(1...))
             }
         }
         return bytes
