@@ -10,8 +10,12 @@ import pytest
 import redis
 
 import harness
+import test_import_safety
 from harness import end_process, wait_until
-from test_import_safety import FOLLOWS, LiveImport, answers, connect, martlet, node, target  # noqa: F401
+from test_import_safety import FOLLOWS, LiveImport, answers, martlet
+
+# Fixtures.
+node, target, connect = test_import_safety.node, test_import_safety.target, test_import_safety.connect
 
 FENCE = "min-replicas-to-write"
 

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-OGHmKfOlE6xAMhuwHCbF9F08XgBIp5iDyY7OiJR58DY='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-5ekpJ9Ejm29rJzRh2NuCN1TSAFTRJPi1PVm/YkEG39Q='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
