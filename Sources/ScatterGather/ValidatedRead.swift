@@ -36,6 +36,11 @@ package struct ValidatedRead {
         (self.version, rulesVersion) = (version, services.cluster.spreadRules.version)
     }
 
+    /// Empty if one shard has them all.
+    package var keysAcrossShards: [[UInt8]] {
+        plan.parts.count > 1 ? plan.parts.flatMap(\.keys) : []
+    }
+
     package var firstRound: ScatterPlan {
         round { index in
             var peek = KeyLoanRequest(.peek, names: plan.parts[index].keys)

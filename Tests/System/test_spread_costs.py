@@ -194,27 +194,28 @@ def test_the_status_names_the_rule_of_a_request_beyond_the_limits(cluster, node)
 
 def test_the_status_shows_costly_requests(cluster, node):
     with connect(node) as client:
-        fill(client, "wide:", "small:", "large:")
+        fill(client, "wide:", "small:", "large:", "queued:", "written:")
         run_all(client, [("SET", f"large:{number}", "x" * 100_000) for number in range(12)])
     add_rules(cluster, "large:", "queued:", "small:", "wide:", "written:")
-    with connect(cluster.nodes[1]) as client:
-        for _ in range(12):
+    with proxies.running(cluster, "proxy.timeout=60s") as proxy, connect(cluster.nodes[1]) as direct, proxy.connect() as proxied:
+        for client in (direct, proxied) * 6:
             for prefix, count in ("wide:", 400), ("small:", 12), ("large:", 12):
                 run_all(client, [script("return 1", prefix, count)])
                 # A request would otherwise share the last loan.
                 run_all(client, [("DBSIZE",)])
             run_all(client, [("MULTI",), *gets("queued:", 400), ("EXEC",), ("DBSIZE",), *gets("small:", 10)])
-            run_all(client, [("MULTI",), *(("INCR", f"written:{number}") for number in range(400)), ("EXEC",), ("DBSIZE",)])
-    expected = {"wide:": (12, 12), "large:": (12, 12), "small:": (12, 0), "queued:": (12, 12), "written:": (12, 12)}
-    wait_until(lambda: {rule: (cost["requests"], cost["costly"]) for rule, cost in costs(node).items()} == expected, 30,
-               lambda: f"all requests are counted: {costs(node)}")
-    large = costs(node)["large:"]
-    assert large["bytes"] == pytest.approx(large["keys"] * 100_000, rel=0.01)
-    assert total(cluster, 'martlet_spread_borrowed_bytes_total{prefix="large:"}') == large["bytes"]
-    assert sorted(hint["advice"].split(": ")[1] for hint in found(node, "hints", "spread-costly")) == [
-        f"martlet spread --remove '{rule}'" for rule in ("large:", "queued:", "wide:", "written:")]
-    text = martlet(node, "cluster", "status").stdout
-    assert "HINT: The spread rule 'wide:' makes requests slow" in text and "ACROSS SHARDS" in text
+            run_all(client, [("MULTI",), *(("APPEND", f"written:{number}", "x") for number in range(400)), ("EXEC",), ("DBSIZE",)])
+        expected = {"wide:": (12, 12), "large:": (12, 12), "small:": (12, 0), "queued:": (12, 12), "written:": (12, 12)}
+        wait_until(lambda: {rule: (cost["requests"], cost["costly"]) for rule, cost in costs(node).items()} == expected, 30,
+                   lambda: f"all requests are counted: {costs(node)}")
+        large = costs(node)["large:"]
+        assert costs(node)["queued:"]["bytes"] == costs(node)["written:"]["bytes"] == 0
+        assert large["bytes"] == pytest.approx(large["keys"] * 100_000, rel=0.01)
+        assert total(cluster, 'martlet_spread_borrowed_bytes_total{prefix="large:"}') == large["bytes"]
+        assert sorted(hint["advice"].split(": ")[1] for hint in found(node, "hints", "spread-costly")) == [
+            f"martlet spread --remove '{rule}'" for rule in ("large:", "queued:", "wide:", "written:")]
+        text = martlet(node, "cluster", "status").stdout
+        assert "HINT: The spread rule 'wide:' makes requests slow" in text and "ACROSS SHARDS" in text
     assert not found(node, "problems", "spread-refusals")
 
 

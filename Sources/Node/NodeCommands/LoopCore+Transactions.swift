@@ -418,6 +418,8 @@ extension LoopCore {
                 version: services.connections[index].version, services)
         else { return nil }
         services.connections[index].transaction.end()
+        let rules = services.cluster.spreadRules
+        services.executor.spreadMeter.noteRequest(for: read.keysAcrossShards, by: rules)
         return scatter(read.firstRound, row: row, retry: .afterConflict(read), for: index, now: now)
     }
 

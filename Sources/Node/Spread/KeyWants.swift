@@ -83,7 +83,7 @@ struct KeyWants {
     mutating func takeKeysToMeter(of session: SessionIndex) -> [[UInt8]]? {
         guard let want = wants[session], want.isReady, !want.isMetered else { return nil }
         wants[session]?.isMetered = true
-        return want.keys
+        return want.keys + (want.plan?.parts.flatMap(\.keys) ?? [])
     }
 
     mutating func remove(_ session: SessionIndex) { wants[session] = nil }

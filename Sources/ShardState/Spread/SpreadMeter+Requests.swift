@@ -28,6 +28,7 @@ extension SpreadMeter {
     }
 
     /// Counts a request that the home shard runs on keys of other shards, with the values that it has borrowed.
+    /// It has no value of a shipped key.
     package mutating func noteRequest(for keys: [[UInt8]], on home: ReplicatedState) {
         let database = home.numberedDatabases[0]
         noteRequest(for: keys, by: home.spreadRules) {
@@ -39,16 +40,23 @@ extension SpreadMeter {
     package mutating func noteRequest(
         for keys: [[UInt8]], by rules: SpreadRules, borrowedByteCount: ([UInt8]) -> Int = { _ in 0 }
     ) {
-        var parts = SortedMap<String, (keyCount: Int, byteCount: Int)>()
+        var parts: [(rule: String, bytes: [UInt8], keyCount: Int, byteCount: Int)] = []
         for key in keys {
-            guard case .spread = rules.placement(of: key.span),
-                let rule = rules.prefix(matching: key.span)
-            else { continue }
-            let part = parts[rule] ?? (0, 0)
-            parts[rule] = (part.keyCount + 1, part.byteCount + borrowedByteCount(key))
+            if rules.isChanging {
+                guard case .spread = rules.placement(of: key.span) else { continue }
+            }
+            // Most keys of a request share a rule, and looking one up allocates.
+            var index = parts.firstIndex { key.starts(with: $0.bytes) || $0.rule == "*" }
+            if index == nil, let rule = rules.prefix(matching: key.span) {
+                index = parts.firstIndex { $0.rule == rule } ?? parts.count
+                if index == parts.count { parts.append((rule, Array(rule.utf8), 0, 0)) }
+            }
+            guard let index else { continue }
+            parts[index].keyCount += 1
+            parts[index].byteCount += borrowedByteCount(key)
         }
-        for (rule, part) in parts {
-            noteRequest(under: rule, keyCount: part.keyCount, byteCount: part.byteCount)
+        for part in parts {
+            noteRequest(under: part.rule, keyCount: part.keyCount, byteCount: part.byteCount)
         }
     }
 }
