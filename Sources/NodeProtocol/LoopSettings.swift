@@ -77,6 +77,8 @@ package struct LoopSettings: Sendable {
     package var compactsRuns = true
     /// From how many forwarded requests, of how many clients, an event loop sends reads in batches; `nil`: never.
     package var batchingLoad: (requestsPerTick: Int, clientCount: Int)? = (200, 8)
+    /// For the simulator, whose clients seldom pipeline only reads. Otherwise a single read is forwarded, because a batch gains nothing.
+    package var batchesSingleReads = false
     /// For the simulator: the node applies nothing for this long, a quarter of the time, as if other shards had a backlog.
     package var applyPauseMilliseconds = 0
     /// What database 0 of standalone clients is until the cluster's metadata is known, which decides it.

@@ -97,18 +97,19 @@ struct ReadBatcher: ~Copyable {
         from index: SessionIndex, now: Instant, _ replicas: borrowing Replicas,
         _ services: borrowing LoopServices
     ) -> ReadRoute {
+        let isHosted = replicas.shard(of: first.slot) != nil
+        let isWorthBatching = isPipelined || !isHosted && services.settings.batchesSingleReads
         guard first.slot == services.connections[index].database.slot else {
             let isBusy = load.isHigh(with: index, now: now, services)
-            return isBusy && isPipelined ? .batchToLeaders : .leaders
+            return isBusy && isWorthBatching ? .batchToLeaders : .leaders
         }
-        guard replicas.shard(of: first.slot) == nil,
-            services.cluster.metadata.featureVersion >= FeatureVersion.followerBatches,
+        guard !isHosted, services.cluster.metadata.featureVersion >= FeatureVersion.followerBatches,
             let group = services.cluster.metadata.shard(of: first.slot)
         else { return .leaders }
         if let staleness, let follower = followers.nearby(of: group, now: now, services) {
             return .batchToFollower(follower, staleness)
         }
-        guard load.isHigh(with: index, now: now, services), isPipelined,
+        guard load.isHigh(with: index, now: now, services), isWorthBatching,
             let follower = followers.next(of: group, turn: replicas.views.turn, now: now, services)
         else { return .leaders }
         return .batchToFollower(follower, nil)

@@ -148,6 +148,7 @@ extension World {
         settings.takesFastPath = takesFastPath
         settings.compactsRuns = plan.compactsRuns
         settings.batchingLoad = plan.hasSpreadKeys ? (requestsPerTick: 0, clientCount: 1) : nil
+        settings.batchesSingleReads = true
         settings.idleMilliseconds = plan.idleMilliseconds
         settings.applyPauseMilliseconds = plan.applyPauseMilliseconds
         settings.fault = bug?.nodeFault
