@@ -82,7 +82,7 @@ extension World {
             violate(fault)
         }
         guard shown.role == .leader else { return }
-        if shown.commitIndex > shown.flushedIndex { noteCommitAheadOfLog(on: node) }
+        if shown.commitIndex > shown.flushedIndex { marks[.commitsAheadOfLog] += 1 }
         // The only voter has sent its first entries to nobody, and needs no other to commit any.
         if shown.configuration.hasOneMember {
             promises.appends(shown.group, member, ownIndex: LogIndex(1), term: shown.term)

@@ -342,10 +342,13 @@ extension World {
         if random.chance(percent: 50) { nodes[node].losesPowerAheadOfLogUntil = now + time }
     }
 
-    /// A leader on the node has committed entries that are still in its WAL's open batch.
-    func noteCommitAheadOfLog(on node: Int) {
-        marks[.commitsAheadOfLog] += 1
-        guard now < nodes[node].losesPowerAheadOfLogUntil, !isHealed else { return }
+    /// Cuts the power of a node that is due for it, once a leader there has committed entries of its WAL's open batch.
+    func cutPowerIfAheadOfLog(_ host: LoopHost, on node: Int) {
+        guard now < nodes[node].losesPowerAheadOfLogUntil, !isHealed,
+            host.core.inspect().contains(where: {
+                $0.role == .leader && $0.commitIndex > $0.flushedIndex
+            })
+        else { return }
         nodes[node].losesPowerAheadOfLogUntil = 0
         marks[.powerCutsAheadOfLog] += 1
         schedule(.step(.powerCut(node: node)), after: 0)

@@ -364,6 +364,7 @@ final class World {
         effects.removeAll(keepingCapacity: true)
         swap(&effects, &host.spareEffects)
         check(host, life)
+        cutPowerIfAheadOfLog(host, on: life.node)
     }
 
     private func deliver(
