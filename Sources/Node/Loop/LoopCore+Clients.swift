@@ -590,7 +590,7 @@ extension LoopCore {
                 !replicas.shards[$0].isLeader
                     || !replicas.shards[$0].holdsWrites
                         && replicas.hasRoom($0, for: 0, limit: services.settings.proposalByteCount)
-                        && borrower?.wants.isParked(index, now: now.boot) != true
+                        && !isParkedAtGate(index, now: now.boot)
             } ?? true
         case .window(let group):
             replicas.shardIndexes[group].map {

@@ -152,7 +152,7 @@ package struct LoopCore: ~Copyable {
         var busy = replicas.paceOffloads(
             busyMilliseconds: administration.parameters.busyMilliseconds, now: now, using: &services
         )
-        if borrower?.wants.isTransferring(now: now.boot) == true,
+        if borrower?.wants.isTransferring(now: now.boot) == true || keyGate.isPlanning,
             let home = services.cluster.metadata.shard(of: SpreadRules.homeSlot)
         {
             busy.append(home)

@@ -318,7 +318,6 @@ struct KeyBorrower {
             }
         case .lending where loan.round.hasUnsentParts:
             loan.isReadingPages = true
-            wants.noteTransfer(of: id, now: now)
             sendParts(of: &loan.round, in: id)
         case .lending:
             guard loan.keys.isEmpty || !loans.contains(where: { $1.phase == .forgetting }) else {

@@ -145,7 +145,17 @@ struct KeyGate {
         removeAppliedSteps(replicas)
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
-            guard let loan = KeyLoanRequest(step, request) else { return .refuse(.syntax) }
+            let isRead = step == .peek || step == .validate
+            guard let loan = KeyLoanRequest(step, request, readsNames: !isRead) else {
+                return .refuse(.syntax)
+            }
+            if isRead, case let machine = replicas.shards[shard].ownedMachine,
+                !machine.ledger.isEmpty,
+                !KeyLoanRequest.allNames(
+                    in: request, satisfy: { machine.custody(of: $0) != .frozen })
+            {
+                return .wait
+            }
             return verdict(
                 onMove: loan, step, on: shard, for: session, now: now, replicas, services)
                 ?? verdict(
@@ -367,12 +377,7 @@ struct KeyGate {
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
         case .open: note = .open(loan: loan.id)
-        case .peek, .validate:
-            guard
-                machine.ledger.isEmpty
-                    || !loan.names.contains(where: { machine.custody(of: $0.span) == .frozen })
-            else { return .wait }
-        case .room, .read, .forget, .handover, .commit: break
+        case .room, .read, .forget, .handover, .commit, .peek, .validate: break
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan
@@ -419,6 +424,13 @@ struct KeyGate {
         if !keys.isEmpty { chains.learn(keys, of: ticket, on: shard, now: now) }
         return true
     }
+
+    /// Whether the session's request is a large transaction that has had its slice of planning in this turn.
+    func hasPlanned(_ session: SessionIndex, now: Instant) -> Bool {
+        shipping.hasPlanned(session, now: now)
+    }
+
+    var isPlanning: Bool { shipping.isPlanning }
 
     /// For how long the session's request has waited at the gate.
     mutating func waitedMilliseconds(_ session: SessionIndex, now: Instant) -> Int {

@@ -60,7 +60,7 @@ struct KeyWants {
         return wants[valueAt: index]
     }
 
-    /// Whether retrying the session's request would be in vain. Each retry parses all of it.
+    /// Whether the session's request is waiting for a loan, and was retried a moment ago.
     func isParked(_ session: SessionIndex, now: Instant) -> Bool {
         guard let index = wants.index(of: session), !wants[valueAt: index].isReady,
             !wants[valueAt: index].isTooLarge
@@ -120,6 +120,10 @@ struct KeyWants {
             }
             for key in want.keys { keys.insert(key.span, ()) }
             (wants[valueAt: index].loan, wants[valueAt: index].memoryError) = (loan, nil)
+            if want.plan?.isLarge == true {
+                wants[valueAt: index].transfersUntil = want.addedAt.advanced(
+                    milliseconds: Self.transferMilliseconds.total)
+            }
             if want.goesAlone || want.plan?.isLarge == true { return false }
         }
         return true
@@ -159,6 +163,7 @@ struct KeyWants {
     /// Another part of a large loan has arrived.
     mutating func noteTransfer(of loan: UInt64, now: Instant) {
         change(loan) {
+            guard $0.plan?.isLarge != true else { return }
             $0.transfersUntil = min(
                 now.advanced(milliseconds: Self.transferMilliseconds.step),
                 $0.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))

@@ -101,6 +101,11 @@ extension LoopCore {
         return disposition ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)
     }
 
+    /// Whether retrying the session's request now would only parse it again.
+    func isParkedAtGate(_ session: SessionIndex, now: Instant) -> Bool {
+        borrower?.wants.isParked(session, now: now) == true || keyGate.hasPlanned(session, now: now)
+    }
+
     private mutating func meterBorrowedKeys(of session: SessionIndex, on shard: ShardIndex) {
         guard let keys = borrower?.wants.takeKeysToMeter(of: session) else { return }
         services.executor.spreadMeter.noteRequest(

@@ -30,7 +30,7 @@ struct ShippingGate {
         let memoryError: CommandError?
     }
 
-    private static let draftMilliseconds = 5000
+    private static let draftMilliseconds = 2000
 
     /// The incomplete plans of large transactions.
     private var drafts = SortedMap<
@@ -61,6 +61,12 @@ struct ShippingGate {
             return .giveWay
         }
         return plan.parts.isEmpty ? .borrow : .request(plan)
+    }
+
+    var isPlanning: Bool { !drafts.isEmpty }
+
+    func hasPlanned(_ session: SessionIndex, now: Instant) -> Bool {
+        drafts.index(of: session).map { drafts[valueAt: $0].seenAt == now } ?? false
     }
 
     mutating func removeOldDrafts(now: Instant) {

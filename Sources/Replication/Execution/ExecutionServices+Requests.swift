@@ -173,6 +173,10 @@ extension ExecutionServices where Self: ~Copyable {
                 var needsUndo = false
                 var decision: TransactionDecision?
                 if hasRules {
+                    // It would go to a worker thread anyway, and the check of its keys is long too.
+                    guard request.count &* workOfQueued <= context.inlineWork else {
+                        return context.report.isSuspended = true
+                    }
                     let hasScript = try executor.checkOwnership(
                         executor.table.row(of: .write), request, on: machine, &context)
                     if hasScript { executor.prepareReruns(of: request, on: machine, &context) }

@@ -458,7 +458,16 @@ package struct CommandExecutor: ~Copyable {
         }
         var isFinal: Bool
         do throws(CommandError) {
-            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
+            if machine.checksOwnership {
+                // Only `WATCH` or `ONCE` can answer a transaction, and the check takes time for each command.
+                if table.isTransaction(row),
+                    TransactionRequest.queued(in: request)?.lowerBound == 2,
+                    !beginsWithOnce(row, request)
+                {
+                    return false
+                }
+                try checkOwnership(row, request, on: machine, &context)
+            }
             // A repeated `ONCE` must be recognized here, also while memory is full.
             if !table.isTransaction(row) { try context.willWork(request.count &* workOfWord) }
             isFinal =

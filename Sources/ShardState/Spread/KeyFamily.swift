@@ -6,8 +6,10 @@ package enum KeyFamily {
     /// Dead letters can have a work queue of their own.
     private static let depth = 3
 
-    package static func isDeadLetters(_ key: [UInt8]) -> Bool {
-        key.suffix(suffix.count).elementsEqual(suffix)
+    package static func isDeadLetters(_ key: [UInt8]) -> Bool { isDeadLetters(key.span) }
+
+    static func isDeadLetters(_ key: Span<UInt8>) -> Bool {
+        key.extracting(last: suffix.count).isSame(as: suffix.span)
     }
 
     /// The keys that must be in a loan with `key`, streams before their dead letters.

@@ -29,8 +29,8 @@ package struct KeyLoanRequest {
         (self.step, self.id, self.number, self.names) = (step, id, number, names)
     }
 
-    /// Reads all but the payload.
-    package init?(_ step: KeyLoanStep, _ request: borrowing Request) {
+    /// Reads all but the payload, and the names only if `readsNames`.
+    package init?(_ step: KeyLoanStep, _ request: borrowing Request, readsNames: Bool = true) {
         guard request.count == 4, request[1].count == 32 else { return nil }
         let header = request[1]
         self.init(
@@ -38,11 +38,28 @@ package struct KeyLoanRequest {
             number: header.littleEndian(UInt64.self, at: 8))
         term = Term(header.littleEndian(UInt64.self, at: 16))
         rulesVersion = header.littleEndian(UInt64.self, at: 24)
+        guard readsNames else { return }
         var reader = ByteReader(request.copy(2))
         while !reader.isAtEnd {
             guard let name = try? reader.readSized("name") else { return nil }
             names.append(name)
         }
+    }
+
+    /// Tests a request's names without copying them. A list that is cut off fails.
+    package static func allNames(
+        in request: borrowing Request, satisfy condition: (Span<UInt8>) -> Bool
+    ) -> Bool {
+        let list = request[2]
+        var offset = 0
+        while offset + 4 <= list.count {
+            let end = offset + 4 + Int(list.littleEndian(UInt32.self, at: offset))
+            guard end <= list.count, condition(list.extracting(offset + 4..<end)) else {
+                return false
+            }
+            offset = end
+        }
+        return offset == list.count
     }
 
     package func words(payload: [UInt8] = []) -> [[UInt8]] {

@@ -36,6 +36,7 @@ package struct KeyOwnership {
         _ executor: borrowing CommandExecutor
     ) {
         (self.machine, self.slot, self.changing) = (machine, slot ?? SpreadRules.homeSlot, changing)
+        if plan?.keepsOnlyOwnKeys(of: machine) == true, changing.allSatisfy(\.isEmpty) { return }
         if row >= executor.table.firstTransactionRow {
             isOfTransaction = true
             add(transaction: request, row: row, plan: plan, executor)

@@ -11,7 +11,8 @@ import Topology
 struct PartExecution {
     /// Past these, the home shard borrows the keys instead. Admission can't weigh shipped commands, and their replies enter the home shard's log.
     private static let trialLimit = (madeByteCount: 4 << 20, replyByteCount: 64 << 20)
-    private static let workOfKey = 1024
+    private static let workOfKey = 512
+    private static let workOfCommand = 512
 
     private let machine: ReplicatedState
     private let database: NumberedDatabase
@@ -24,7 +25,9 @@ struct PartExecution {
         _ step: KeyLoanStep, _ request: borrowing Request, _ context: inout ExecutionContext,
         _ executor: inout CommandExecutor, into reply: inout ReplyWriter
     ) throws(CommandError) {
-        guard let loan = KeyLoanRequest(step, request) else { throw .syntax }
+        guard let loan = KeyLoanRequest(step, request, readsNames: step == .prepare) else {
+            throw .syntax
+        }
         try charge(request.bytes.count + loan.names.count * Self.workOfKey, to: &context)
         let payload = request.copy(3)
         if step == .commit {
@@ -36,11 +39,12 @@ struct PartExecution {
             try commit(loan.id, in: slots, outcome, &context, &executor, reply: &reply)
             return reply.bulk([])
         }
-        guard loan.names.allSatisfy({ machine.custody(of: $0.span) == .own }) else {
+        guard KeyLoanRequest.allNames(in: request, satisfy: { machine.custody(of: $0) == .own })
+        else {
             throw .loanRefusal("has no custody of the keys")
         }
         if step == .validate {
-            try validate(loan, &context)
+            try validate(loan, request, &context)
             return reply.bulk([])
         }
         guard let transactions = try? ShippedTransaction.all(in: payload) else { throw .syntax }
@@ -127,12 +131,15 @@ struct PartExecution {
                         ))
                 }
                 try context.willWork(inner.report.isSuspended ? .max : 0)
-                try charge(inner.report.work + writer.replyByteCount, to: &context)
+                try charge(
+                    Self.workOfCommand + inner.report.work + writer.replyByteCount, to: &context)
                 replyByteCount += writer.replyByteCount
                 votes.isTooLarge =
                     writer.isTooLong || inner.scriptMemoryLeft < 0
                     || replyByteCount > Self.trialLimit.replyByteCount
-                replies.append(sized: writer.takeReply())
+                replies.append(littleEndian: UInt32(writer.replyByteCount))
+                replies.append(copying: writer.buffer.span)
+                writer.dropReply()
             }
             votes.replies.append(replies)
         }
@@ -159,24 +166,25 @@ struct PartExecution {
     }
 
     /// Fails unless the keys are as a `peek` has found them. Under the same rules, none can have been on another shard meanwhile.
-    private func validate(_ loan: KeyLoanRequest, _ context: inout ExecutionContext)
+    private func validate(
+        _ loan: KeyLoanRequest, _ request: borrowing Request, _ context: inout ExecutionContext
+    )
         throws(CommandError)
     {
         defer { (context.report.hits, context.report.misses) = (0, 0) }
         guard machine.spreadRules.version == loan.rulesVersion else {
             throw .loanRefusal("has other rules")
         }
-        for key in loan.names where machine.fault != .readNotValidated {
-            let place = context.inspect(key.span, in: database.keyspace)
-            let hasChanged =
-                if let version = database.keyspace.storedVersion(at: place) {
-                    database.keyspace.hasChangedUnseen(at: place)
-                        || Keyspace.mayHaveChanged(
-                            version, after: loan.number, through: context.index + 1)
-                } else {
-                    database.keyspace.mayHaveBeenRemoved(place, since: loan.id)
-                }
-            if hasChanged { throw .loanRefusal("has changed a key") }
+        let isUnchanged = KeyLoanRequest.allNames(in: request) { key in
+            let place = context.inspect(key, in: database.keyspace)
+            guard let version = database.keyspace.storedVersion(at: place) else {
+                return !database.keyspace.mayHaveBeenRemoved(place, since: loan.id)
+            }
+            return !database.keyspace.hasChangedUnseen(at: place)
+                && !Keyspace.mayHaveChanged(version, after: loan.number, through: context.index + 1)
+        }
+        guard isUnchanged || machine.fault == .readNotValidated else {
+            throw .loanRefusal("has changed a key")
         }
     }
 
@@ -245,7 +253,7 @@ struct PartExecution {
             }
             for write in part.writes {
                 if outcome.hasCommitted(write.number) {
-                    try charge(write.request.count, to: &context)
+                    try charge(Self.workOfCommand + write.request.count, to: &context)
                     run(write, &inner, &executor, reply: &reply)
                     try context.willWork(inner.report.isSuspended ? .max : 0)
                     context.report.work += inner.report.work

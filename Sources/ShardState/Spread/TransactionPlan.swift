@@ -85,6 +85,13 @@ package struct TransactionPlan {
         if case .stays = routes[position] { true } else { false }
     }
 
+    /// Whether the home shard certainly has custody of the keys that stay. Otherwise ``KeyOwnership`` must examine them all again.
+    package func keepsOnlyOwnKeys(of home: ReplicatedState) -> Bool {
+        borrowedSlots.isEmpty && home.spreadRules.version == rules.version
+            && home.slots == homeSlots
+            && home.ledger.borrowed.isEmpty
+    }
+
     /// What stays of the split commands.
     var homeShares: [[UInt8]] { splits.map(\.homeShare).filter { !$0.isEmpty } }
 
@@ -139,6 +146,13 @@ package struct TransactionPlan {
         if kind != .command { mayAbort = true }
         if row.isOnce { maySplit = false }
         let command = Request(bytes: bytes, frame: frame)
+        if kind == .command, Self.isShippable(row), !row.isOfStreams,
+            let position = row.keys.onlyIndex(in: command),
+            !KeyFamily.isDeadLetters(command[position])
+        {
+            add(bytes, onlyKey: command[position], needsMemory: row.needsMemory)
+            return true
+        }
         let positions = row.keys.indices(in: command) ?? []
         if let splitting = row.splitting, maySplit, 2...KeyLoanRequest.keyLimit ~= positions.count,
             (command.count - 1) % row.keys.step == 0, Self.isShippable(row)
@@ -171,9 +185,23 @@ package struct TransactionPlan {
     ) {
         guard let kind, let slot = destination(of: names) else {
             routes.append(.stays)
-            return keep(names)
+            keepsWords = true
+            for name in names { keep(name.span) }
+            return
         }
-        let part = ship(word, as: kind, keys: names, at: slot, needsMemory: needsMemory)
+        let part = ship(word, as: kind, at: slot, needsMemory: needsMemory)
+        for name in names { add(name.span, to: part) }
+        routes.append(.shipped(part: part))
+    }
+
+    /// The same for the usual command, without allocations.
+    private mutating func add(_ command: Span<UInt8>, onlyKey key: Span<UInt8>, needsMemory: Bool) {
+        guard let slot = destination(of: key) else {
+            routes.append(.stays)
+            return keep(key)
+        }
+        let part = ship(command, as: .command, at: slot, needsMemory: needsMemory)
+        add(key, to: part)
         routes.append(.shipped(part: part))
     }
 
@@ -186,7 +214,7 @@ package struct TransactionPlan {
             families.append(
                 KeyFamily.members(of: command.copy(position), includingDeadLetters: false))
         }
-        let slots = families.map(destination)
+        let slots = families.map { destination(of: $0) }
         guard slots.contains(where: { $0 != slots[0] }) else {
             return add(
                 command.bytes, as: .command, keys: families.flatMap { $0 },
@@ -198,16 +226,17 @@ package struct TransactionPlan {
         for index in positions.indices {
             guard let slot = slots[index] else {
                 shares.append(nil)
-                keep(families[index])
+                for name in families[index] { keep(name.span) }
                 continue
             }
             let share = SplitCommand.share(
                 of: command, keys: [positions[index]], wordCount: wordCount,
                 sharedStart: sharedStart)
-            shares.append(
-                ship(
-                    share.span, as: exchange(&isCounted, with: true) ? .share : .command,
-                    keys: families[index], at: slot, needsMemory: row.needsMemory))
+            let part = ship(
+                share.span, as: exchange(&isCounted, with: true) ? .share : .command, at: slot,
+                needsMemory: row.needsMemory)
+            for name in families[index] { add(name.span, to: part) }
+            shares.append(part)
         }
         let homeShare =
             kept.isEmpty
@@ -221,37 +250,37 @@ package struct TransactionPlan {
 
     /// The one slot of the keys, if they can be shipped there.
     private func destination(of names: [[UInt8]]) -> SlotID? {
-        var found: SlotID?
-        for name in names {
-            let placement = rules.placement(of: name.span)
-            if case .moving = placement { return nil }
-            guard found == nil || found == placement.destination else { return nil }
-            found = placement.destination
-        }
-        guard let found, !homeSlots.serves(found), borrowedSlots.index(of: found) == nil,
-            table.range(of: found) != nil
-        else { return nil }
-        return found
+        guard let first = names.first, let slot = destination(of: first.span) else { return nil }
+        return names.dropFirst().allSatisfy { destination(of: $0.span) == slot } ? slot : nil
     }
 
-    /// The keys stay in the request, so the home shard borrows those of other shards.
-    private mutating func keep(_ names: [[UInt8]]) {
+    private func destination(of key: Span<UInt8>) -> SlotID? {
+        let placement = rules.placement(of: key)
+        if case .moving = placement { return nil }
+        let slot = placement.destination
+        return homeSlots.serves(slot) || borrowedSlots.index(of: slot) != nil ? nil : slot
+    }
+
+    /// The key stays in the request, so the home shard borrows it unless it is its own.
+    private mutating func keep(_ key: Span<UInt8>) {
         keepsWords = true
-        for name in names where rules.placement(of: name.span) != .home {
-            let slot = SlotID(key: name.span)
-            guard !homeSlots.serves(slot), borrowedSlots.index(of: slot) == nil else { continue }
-            borrowedSlots[slot] = ()
-            needsSecondPass = true
+        let slot: SlotID
+        switch rules.placement(of: key) {
+        case .home: return
+        case .spread(let own) where homeSlots.serves(own): return
+        case .spread(let own), .moving(let own, _): slot = own
         }
+        guard borrowedSlots.index(of: slot) == nil else { return }
+        (borrowedSlots[slot], needsSecondPass) = ((), true)
     }
 
     /// Returns the index of the word's part.
     private mutating func ship(
-        _ word: Span<UInt8>, as kind: ShippedTransaction.WordKind, keys names: [[UInt8]],
-        at slot: SlotID, needsMemory: Bool
+        _ word: Span<UInt8>, as kind: ShippedTransaction.WordKind, at slot: SlotID,
+        needsMemory: Bool
     ) -> UInt16 {
         let pageStart = slot.rawValue - slot.rawValue % UInt16(pageSlotCount)
-        let page = SlotID(max(table.range(of: slot)?.first ?? 0, pageStart))
+        let page = SlotID(max(table.range(of: slot)?.first ?? slot.rawValue, pageStart))
         let index = Int(pages[page] ?? UInt16(parts.count))
         if index == parts.count {
             pages[page] = UInt16(index)
@@ -261,11 +290,12 @@ package struct TransactionPlan {
         ShippedTransaction.append(word, as: kind, at: slot, to: &parts[index].words)
         byteCount += word.count
         if needsMemory { parts[index].storedByteCount += word.count }
-        for name in names {
-            let (position, isNew) = keys.insert(name.span, ())
-            if isNew { parts[index].keys.append(keys.items[position].name) }
-        }
         return UInt16(index)
+    }
+
+    private mutating func add(_ key: Span<UInt8>, to part: UInt16) {
+        let (position, isNew) = keys.insert(key, ())
+        if isNew { parts[Int(part)].keys.append(keys.items[position].name) }
     }
 
     // MARK: Requests and replies
@@ -303,10 +333,16 @@ package struct TransactionPlan {
                 continue
             case .shipped where !queued.contains(position): continue
             case .shipped where decision.isAborted, .split where decision.isAborted: break
-            case .shipped(let part): reply = Self.next(in: &readers[Int(part)])
+            case .shipped(let part):
+                let (own, range) = (replies[Int(part)], Self.next(in: &readers[Int(part)]))
+                guard keepsHashes else {
+                    bytes.append(.reply, own.span.extracting(range))
+                    continue
+                }
+                reply = Array(own[range])
             case .split(let index):
                 let split = splits[Int(index)]
-                guard let results = split.results(nextReply: { Self.next(in: &readers[Int($0)]) })
+                guard let results = results(of: index, in: replies, &readers)
                 else { return nil }
                 guard split.homeShare.isEmpty else {
                     let word = split.homeShare + results
@@ -334,10 +370,11 @@ package struct TransactionPlan {
         for position in queued {
             let word = request[position]
             switch routes[position] {
-            case .shipped(let part): bytes += Self.next(in: &readers[Int(part)])
+            case .shipped(let part):
+                let own = replies[Int(part)]
+                bytes.append(copying: own.span.extracting(Self.next(in: &readers[Int(part)])))
             case .split(let index):
-                let results = splits[Int(index)].results { Self.next(in: &readers[Int($0)]) }
-                guard let results else { return nil }
+                guard let results = results(of: index, in: replies, &readers) else { return nil }
                 bytes += SplitCommand.merged(results, with: [])
             case .stays where TransactionRequest.Queued(word) == .denied:
                 bytes.append(copying: word.extracting(TransactionRequest.deniedHeaderByteCount...))
@@ -349,11 +386,18 @@ package struct TransactionPlan {
 
     private static let unusedReply = Array("+\r\n".utf8)
 
-    private static func next(in reader: inout ByteReader) -> [UInt8] {
-        guard let reply = try? reader.readSized("reply") else {
-            preconditionFailure("an owner has left a command unanswered")
-        }
-        return reply
+    /// Where a part's next reply is.
+    private static func next(in reader: inout ByteReader) -> Range<Int> {
+        guard let byteCount = try? reader.read(UInt32.self, "size"),
+            let range = try? reader.skip(Int(byteCount), "reply")
+        else { preconditionFailure("an owner has left a command unanswered") }
+        return range
+    }
+
+    private func results(of split: UInt32, in replies: [[UInt8]], _ readers: inout [ByteReader])
+        -> [UInt8]?
+    {
+        splits[Int(split)].results { Array(replies[Int($0)][Self.next(in: &readers[Int($0)])]) }
     }
 }
 
