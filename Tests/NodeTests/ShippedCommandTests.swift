@@ -1,0 +1,127 @@
+import Commands
+import Consensus
+import Expectations
+import Keyspace
+import Primitives
+import Testing
+import Topology
+
+@testable import Node
+@testable import Replication
+@testable import ShardState
+
+@Suite("A transaction with shipped commands")
+struct ShippedCommandTests {
+    private let rig: ClusterRig
+    private let client: ClusterRig.Client
+    /// In the second shard, which node 1 leads. Node 0 leads the home shard.
+    private let key = "cache:{a}"
+
+    init() throws {
+        rig = try ClusterRig()
+        rig.link()
+        rig.lead(1, group: 2)
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(SpreadRules.parameter, "2 0 =cache:")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 1000)
+        client = rig.connect(2, .plain)
+    }
+
+    private func machine(on node: Int, group: UInt32) throws -> StateMachine {
+        try require(rig.withReplica(on: node, group: group) { $0.replicas.shards[$1].ownedMachine })
+    }
+
+    private func run(_ commands: [String]...) -> String {
+        let first = rig.run(commands, on: client)
+        rig.advance(milliseconds: 20)
+        return first + rig.take(client)
+    }
+
+    /// Commits a transaction on the home shard, while the owner's log takes no entry after `prepare`.
+    private func decideWithoutOwner(_ commands: [String]..., reply: String) throws {
+        let follower = try machine(on: 2, group: 2)
+        let leader = try machine(on: 1, group: 2)
+        rig.delivers = { _, _, message in
+            guard message.group == GroupID(2), case .append = message.body else { return true }
+            return leader.ledger.isEmpty
+        }
+        let replies = rig.run([["MULTI"]] + commands + [["EXEC"]], on: client)
+        rig.advance(milliseconds: 200)
+        try require((replies + rig.take(client)).hasSuffix(reply))
+        try require(!follower.ledger.isEmpty)
+    }
+
+    private func resumeOwner() {
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 3000)
+    }
+
+    @Test func theOwnerWritesAtTheTimeOfItsTrialRun() throws {
+        expect(run(["SET", key, "1", "PX", "500"]), equals: "+OK\r\n")
+        try decideWithoutOwner(
+            ["INCR", key], ["PERSIST", key], ["INCR", "home"], reply: "*3\r\n:2\r\n:1\r\n:1\r\n")
+        rig.advance(milliseconds: 1000)
+        resumeOwner()
+        expect(run(["GET", key]), equals: "$1\r\n2\r\n")
+        expect(rig.stateHash(0, group: 2), equals: rig.stateHash(1, group: 2))
+    }
+
+    @Test func noReadSeesTheKeyBeforeItsCommit() throws {
+        try decideWithoutOwner(["INCR", key], ["INCR", "home"], reply: "*2\r\n:1\r\n:1\r\n")
+        expect(
+            run(["MULTI"], ["GET", key], ["GET", "home"], ["EXEC"]),
+            equals: "+OK\r\n+QUEUED\r\n+QUEUED\r\n")
+        resumeOwner()
+        expect(rig.take(client), equals: "*2\r\n$1\r\n1\r\n$1\r\n1\r\n")
+    }
+
+    @Test func aNewHomeLeaderFinishesTheCommit() throws {
+        try decideWithoutOwner(["INCR", key], ["INCR", "home"], reply: "*2\r\n:1\r\n:1\r\n")
+        // The first `commit` is lost with both leaders.
+        rig.crash(0)
+        rig.crash(1)
+        try rig.start(1)
+        rig.delivers = { from, _, message in message.group != GroupID(2) || from != 1 }
+        try rig.start(0)
+        rig.link()
+        rig.advance(milliseconds: 3000)
+        resumeOwner()
+        rig.advance(milliseconds: 6000)
+        expect(run(["GET", key]), equals: "$1\r\n1\r\n")
+        for group: UInt32 in [1, 2] { expect(try machine(on: 2, group: group).ledger.isEmpty) }
+    }
+
+    @Test func aRecoveryBetweenDecisionAndCommitHasTheWholeTransaction() throws {
+        try decideWithoutOwner(["SET", key, "v"], ["INCR", "home"], reply: "*2\r\n+OK\r\n:1\r\n")
+        let owner = try machine(on: 2, group: 2)
+        let settlement = LoanSettlement(home: try machine(on: 2, group: 1))
+        let unsettled = try require(
+            rig.withReplica(on: 2, group: 2) { core, _ in
+                try? settlement.settle(owner: owner, index: LogIndex(99), &core.services.executor)
+            } ?? nil)
+        expect(unsettled.isEmpty)
+        expect(owner.numberedDatabases[0].keyspace.keyCount, equals: 1)
+    }
+
+    @Test func aKeyThatCameAndWentIsNotTakenForAbsent() {
+        var keyspace = Keyspace(hashSecret: 1, isWhole: true)
+        let (name, other) = (Array("key".utf8), Array("other".utf8))
+        let mark = keyspace.markRemovals(seed: .max - 1)
+        func mayHaveExisted(_ key: [UInt8]) -> Bool {
+            keyspace.mayHaveBeenRemoved(keyspace.locate(key.span, now: 0), since: mark)
+        }
+        func createAndRemove() {
+            var place = keyspace.locate(name.span, now: 0)
+            keyspace.setString(name.span, of: name.span, at: &place, deadline: Keyspace.noDeadline)
+            keyspace.remove(&place)
+        }
+        expect(!mayHaveExisted(name))
+        createAndRemove()
+        expect(mayHaveExisted(name))
+        expect(!mayHaveExisted(other))
+        for _ in 0..<1024 { createAndRemove() }
+        expect(mayHaveExisted(other), "once the record has overflowed")
+    }
+}
