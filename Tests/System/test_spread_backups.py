@@ -147,7 +147,7 @@ def test_a_borrowed_rate_limit_frees_up_exactly_when_its_key_expires(nodes: harn
         look = (*take[:-1], 0)
         client.execute_command(*take)
         deadline = client.pexpiretime(key)
-        borrowed = client.pipeline().pttl(key).execute_command(*look).pexpiretime(key).execute_command(*take).set("home", 1).execute()
+        borrowed = client.pipeline().pttl(key).execute_command(*look).pexpiretime(key).execute_command(*take).eval("return 1", 1, "home").execute()
         returned = client.pipeline().pttl(key).execute_command(*look).delete(key).execute()
         assert borrowed[0] == borrowed[1][3] and returned[0] == returned[1][3]
         return borrowed[2] != deadline

@@ -31,8 +31,8 @@ def total(nodes, field):
     return sum(client_of(nodes, number).info("everything")[field] for number in (1, 2, 3))
 
 
-def written_bytes(nodes):
-    return sum(int(open(f"/proc/{node['pid']}/io").read().split("wchar: ")[1].split()[0]) for node in nodes.nodes)  # noqa: SIM115
+def metric(nodes, name):
+    return sum(proxies.metric(node, f'martlet_spread_{name}_total{{prefix="cache:"}}') or 0 for node in nodes.nodes)
 
 
 def run(client, *commands):
@@ -47,7 +47,7 @@ def run(client, *commands):
 def test_a_large_set_stays_where_it_is(nodes, client, extra):
     client.sadd(A, *(f"page:{number:090}" for number in range(10_000)))
     client.set(B, 1)
-    before = written_bytes(nodes)
+    before = {name: metric(nodes, name) for name in ("atomic_requests", "borrowed_bytes")}
     with client.pipeline() as pipeline:
         pipeline.watch(A, B, "home")
         pipeline.multi()
@@ -55,8 +55,8 @@ def test_a_large_set_stays_where_it_is(nodes, client, extra):
             pipeline.execute_command(*words)
         assert pipeline.execute()[-2:] == [1, 10_001]
     assert client.sismember(A, "new")
-    # The set alone has a million bytes.
-    assert written_bytes(nodes) - before < 500_000
+    wait_until(lambda: metric(nodes, "atomic_requests") > before["atomic_requests"], 30, "the transaction is counted")
+    assert metric(nodes, "borrowed_bytes") - before["borrowed_bytes"] < 1000
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -87,7 +87,7 @@ def test_commands_of_several_slots_are_merged(nodes, client, home, protocol):
 
 
 def test_a_split_command_that_fails_at_one_owner_has_no_effect(client):
-    client.execute_command("STREAM.SET", B, "PARTITIONS", 2)
+    client.execute_command("STREAM.SET", B, "PARTITIONS", 2, "BY", "user")
     client.mset({A: 1, "home": 1})
     error, count = run(client, ("DEL", A, B, "home"), ("INCR", C))
     assert "sharded" in str(error)
