@@ -80,6 +80,7 @@ package class ReplicatedState {
     package final var isChainBroken = false
     package final var discovery = KeyDiscovery()
     package internal(set) final var transactionUndo: TransactionUndo?
+    final var trial: PartExecution.Trial?
     /// Why ``KeyOwnership`` last ended a script.
     final var scriptRefusal: CommandError?
     /// What the transaction or script has published.

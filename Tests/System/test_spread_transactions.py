@@ -86,10 +86,11 @@ def test_commands_of_several_slots_are_merged(nodes, client, home, protocol):
     assert client.dbsize() == 0
 
 
-def test_a_split_command_that_fails_at_one_owner_has_no_effect(client):
+@pytest.mark.parametrize("borrowing", [[], [("RENAMENX", f"cache:{{{B}}}", "home")]])
+def test_a_split_command_that_fails_at_one_owner_has_no_effect(client, borrowing):
     client.execute_command("STREAM.SET", B, "PARTITIONS", 2, "BY", "user")
     client.mset({A: 1, "home": 1})
-    error, count = run(client, ("DEL", A, B, "home"), ("INCR", C))
+    error, count, *_ = run(client, ("DEL", A, B, "home"), ("INCR", C), *borrowing)
     assert "sharded" in str(error)
     assert (count, client.mget(A, "home", C)) == (1, ["1", "1", "1"])
 
@@ -103,6 +104,43 @@ def test_shipped_writes_must_fit_their_owner(nodes, client):
         assert run(client, ("SET", A, "x" * 100_000), ("INCR", B)) == [True, 1]
     finally:
         configure(nodes, "maxmemory-databases", "")
+
+
+def test_a_write_that_does_not_fit_gets_no_other_refused(nodes, client):
+    def write(number):
+        if number == 0:
+            assert "EXECABORT" in str(pytest.raises(redis.ResponseError, run, client, ("SET", A, "x" * 900_000), ("INCR", B)).value)
+        else:
+            run(client, ("INCR", f"cache:{{{A}}}"), ("INCR", C))
+
+    configure(nodes, "maxmemory-databases", "0:noeviction:4mb")
+    try:
+        with load(lambda number: write(number + 1), 8):
+            for _ in range(20):
+                write(0)
+    finally:
+        configure(nodes, "maxmemory-databases", "")
+
+
+def test_a_trimmed_range_is_restored_after_its_trial_run(nodes, client):
+    for first in range(0, 300_000, 50_000):
+        client.rpush(A, *range(first, first + 50_000))
+    with client.pipeline() as pipeline, pytest.raises(redis.WatchError):
+        pipeline.watch("home")
+        client.set("home", 1)
+        pipeline.multi()
+        pipeline.ltrim(A, 0, 0).incr(B).execute()
+    assert (client.llen(A), client.lindex(A, 200_000)) == (300_000, "200000")
+    assert run(client, ("LTRIM", A, 1, 2), ("LLEN", A), ("INCR", B)) == [True, 2, 1]
+    assert client.lrange(A, 0, -1) == ["1", "2"]
+
+
+def test_a_slow_command_borrows_its_keys(nodes, client):
+    other = f"cache:{{{A}}}"
+    client.mset({A: "ab" * 5000, other: "ba" * 5000})
+    before = metric(nodes, "borrowed_bytes")
+    assert run(client, ("LCS", A, other, "LEN"), ("INCR", B)) == [9999, 1]
+    wait_until(lambda: metric(nodes, "borrowed_bytes") >= before + 20_000, 30, "the values are counted")
 
 
 def test_a_read_only_transaction_is_not_logged(nodes, client):

@@ -4,7 +4,7 @@ import RESP
 /// Marks a ``TransactionRequest`` in which the replies of other shards have replaced their commands (docs/internals/spread.md). If it
 /// runs on the home shard, the whole transaction commits.
 ///
-/// It follows the count of watched keys: `UInt64` loan, `UInt32` number, `UInt8` 1 if aborted, and a `UInt32` for each predecessor.
+/// It follows the count of watched keys: `UInt64` loan, `UInt32` number, `UInt8` 1 if aborted plus 2 with a home share, and a `UInt32` for each predecessor.
 package struct TransactionDecision {
     private static var start: Int { TransactionRequest.headerByteCount }
     private static var fixedByteCount: Int { 13 }
@@ -14,12 +14,18 @@ package struct TransactionDecision {
     package let number: UInt32
     /// Whether an owner has found a watched key changed.
     package let isAborted: Bool
+    /// Whether the home shard executes a part of a command, which must not fail.
+    package let hasHomeShare: Bool
     /// The transactions of the same loan that the owners have tried before it on the same keys. The replies hold only if they commit.
     package let predecessors: [UInt32]
 
-    package init(loan: UInt64, number: UInt32, isAborted: Bool, predecessors: [UInt32]) {
+    package init(
+        loan: UInt64, number: UInt32, isAborted: Bool, hasHomeShare: Bool, predecessors: [UInt32]
+    ) {
         (self.loan, self.number) = (loan, number)
-        (self.isAborted, self.predecessors) = (isAborted, predecessors)
+        (self.isAborted, self.hasHomeShare, self.predecessors) = (
+            isAborted, hasHomeShare, predecessors
+        )
     }
 
     package init?(in request: borrowing Request) {
@@ -33,7 +39,8 @@ package struct TransactionDecision {
         }
         self.init(
             loan: bytes.littleEndian(UInt64.self, at: 0),
-            number: bytes.littleEndian(UInt32.self, at: 8), isAborted: bytes[12] == 1,
+            number: bytes.littleEndian(UInt32.self, at: 8), isAborted: bytes[12] & 1 != 0,
+            hasHomeShare: bytes[12] & 2 != 0,
             predecessors: predecessors)
     }
 
@@ -53,7 +60,7 @@ package struct TransactionDecision {
     package func encode(into bytes: inout [UInt8]) {
         bytes.append(littleEndian: loan)
         bytes.append(littleEndian: number)
-        bytes.append(isAborted ? 1 : 0)
+        bytes.append((isAborted ? 1 : 0) | (hasHomeShare ? 2 : 0))
         for predecessor in predecessors { bytes.append(littleEndian: predecessor) }
     }
 }

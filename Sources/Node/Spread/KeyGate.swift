@@ -248,8 +248,8 @@ struct KeyGate {
         switch step {
         case .borrow: return nil
         case .giveWay: return .giveWay
-        case .requeue:
-            borrower?.wants.release(session)
+        case .requeue(let goesAlone):
+            borrower?.wants.release(session, goesAlone: goesAlone)
             return .wait
         case .request(let plan):
             let ownership = KeyOwnership(

@@ -150,7 +150,8 @@ struct KeyWants {
     }
 
     /// Returns one request to the queue, at its former position.
-    mutating func release(_ session: SessionIndex) {
+    mutating func release(_ session: SessionIndex, goesAlone: Bool) {
+        if goesAlone { wants[session]?.goesAlone = true }
         wants[session]?.loan = nil
         wants[session]?.isReady = false
     }

@@ -21,6 +21,8 @@ struct ShippedRound {
         fileprivate(set) var isTooLarge = false
         /// Set if one of the owners has no memory left.
         fileprivate(set) var memoryError: CommandError?
+        /// Whether another transaction may be the cause of either, so that this one must be tried alone.
+        fileprivate(set) var isInDoubt = false
     }
 
     struct Member {
@@ -47,6 +49,8 @@ struct ShippedRound {
     }
 
     private static let limit = (keyCount: 8192, byteCount: 1 << 20)
+    /// Without a larger write, an owner that refuses a part is full for all of its writes.
+    private static let smallByteCount = 64 << 10
     /// How many parts are in flight. Sending all of a large transaction at once would stall the event loop.
     private static let windowPartCount = 16
 
@@ -155,13 +159,19 @@ struct ShippedRound {
             votes.isTooLarge || votes.replies.count == entries.count,
             "\(votes.replies.count) votes on \(entries.count) transactions")
         parts[index].preparedAt = votes.index
+        let sizes = entries.map { members[$0.member].plan.parts[$0.part].storedByteCount }
+        let largest = sizes.max() ?? 0
         var lastUsers = NameTable<UInt32>()
         for (position, (member, part)) in entries.enumerated() {
-            if let memoryError, members[member].plan.parts[part].storedByteCount > 0 {
+            if let memoryError, sizes[position] > 0 {
                 members[member].votes.memoryError = memoryError
+                if largest > max(Self.smallByteCount, 2 * sizes[position]) {
+                    members[member].votes.isInDoubt = true
+                }
             }
             guard !votes.isTooLarge else {
                 members[member].votes.isTooLarge = true
+                if entries.count > 1 { members[member].votes.isInDoubt = true }
                 continue
             }
             let replies = votes.replies[position]

@@ -17,8 +17,8 @@ struct ShippingGate {
         case request(TransactionPlan)
         /// For the next slice of its plan, or for a predecessor.
         case giveWay
-        /// A predecessor has not committed, so the owners must vote again.
-        case requeue
+        /// The owners must vote again: a predecessor has not committed, or another transaction may have caused a refusal.
+        case requeue(goesAlone: Bool)
         case admit(Admission)
     }
 
@@ -79,9 +79,11 @@ struct ShippingGate {
         _ borrower: borrowing KeyBorrower, _ replicas: borrowing Replicas,
         _ services: borrowing LoopServices
     ) -> Step {
-        guard let loan = want.loan, let number = want.number, let round = borrower.round(of: loan),
-            case let member = round.members[Int(number)], !member.votes.isTooLarge
+        guard let loan = want.loan, let number = want.number, let round = borrower.round(of: loan)
         else { return .borrow }
+        let member = round.members[Int(number)]
+        if member.votes.isInDoubt { return .requeue(goesAlone: true) }
+        if member.votes.isTooLarge { return .borrow }
         let machine = replicas.shards[shard].ownedMachine
         let predecessors =
             services.settings.fault == .predecessorIgnored ? [] : member.votes.predecessors
@@ -101,6 +103,7 @@ struct ShippingGate {
         }
         let decision = TransactionDecision(
             loan: loan, number: number, isAborted: member.votes.isAborted,
+            hasHomeShare: member.plan.hasHomeShare,
             predecessors: predecessors)
         guard
             let (remainder, replyByteCount) = member.plan.remainder(
@@ -108,7 +111,7 @@ struct ShippingGate {
                 keepsHashes: services.executor.beginsWithOnce(row, request))
         else { return .borrow }
         if hasFailedPredecessor, !endsAtHome(remainder, on: shard, replicas, services) {
-            return .requeue
+            return .requeue(goesAlone: false)
         }
         return .admit(
             Admission(

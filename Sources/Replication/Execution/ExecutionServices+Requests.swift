@@ -214,7 +214,7 @@ extension ExecutionServices where Self: ~Copyable {
         by decision: TransactionDecision, isWrite: Bool, _ machine: ReplicatedState,
         _ context: inout ExecutionContext
     ) -> Bool {
-        guard !isWrite || machine.ledger.decisions.permits(decision) else {
+        guard !isWrite || machine.permits(decision) else {
             (machine.discovery, context.report.wait) = (KeyDiscovery(), .detour)
             return true
         }

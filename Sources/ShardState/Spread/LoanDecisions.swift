@@ -89,8 +89,7 @@ package struct LoanDecisions {
         records[loan] = (parts.map(\.slots), Outcome())
     }
 
-    /// Whether the owners' replies to the transaction hold.
-    package func permits(_ decision: TransactionDecision) -> Bool {
+    func permits(_ decision: TransactionDecision) -> Bool {
         guard let outcome = outcome(of: decision.loan), outcome.closedAt == 0 else { return false }
         return decision.predecessors.allSatisfy(outcome.hasCommitted)
     }

@@ -9,9 +9,19 @@ import Topology
 /// Invariant: a write has the same result in its trial run and at `commit`. Its keys are frozen in between, and it gets the same time
 /// and seed. The trial run is rolled back, so only the replica that has the request's client performs it.
 struct PartExecution {
-    /// Past these, the home shard borrows the keys instead. Admission can't weigh shipped commands, and their replies enter the home shard's log.
-    private static let trialLimit = (madeByteCount: 4 << 20, replyByteCount: 64 << 20)
+    /// A trial run that is suspended with its undo log open.
+    enum Trial {
+        case interrupted
+        case finished(PartVotes)
+    }
+
+    /// Past these, the home shard borrows the keys instead. Admission can't weigh shipped commands, their replies enter the home
+    /// shard's log, and a slow owner is taken for a failed one.
+    private static let trialLimit = (
+        madeByteCount: 4 << 20, replyByteCount: 64 << 20, work: 256 << 20
+    )
     private static let workOfKey = 512
+    private static let workOfRemovedByte = 8
     private static let workOfCommand = 512
 
     private let machine: ReplicatedState
@@ -57,12 +67,9 @@ struct PartExecution {
         guard !machine.isHome, machine.ledger.mayPrepare(loan.id) else {
             throw .loanRefusal("can't prepare the keys")
         }
-        var votes: PartVotes?
-        if Self.hasClient(executor, reply) {
-            database.keyspace.beginUndo()
-            defer { database.keyspace.rollBack() }
-            votes = try vote(on: transactions, in: payload, mayWrite: true, &context, &executor)
-        }
+        let hasClient = machine.trial != nil || Self.hasClient(executor, reply)
+        let votes =
+            hasClient ? try runTrial(of: transactions, in: payload, &context, &executor) : nil
         prepare(transactions, in: payload, for: loan, context, executor)
         guard let votes else { throw .loanRefusal("has another leader") }
         reply.bulk(votes.encoded)
@@ -87,6 +94,34 @@ struct PartExecution {
     }
 
     // MARK: Votes
+
+    /// - Throws: A suspension leaves the writes for the worker thread to roll back.
+    private func runTrial(
+        of transactions: [ShippedTransaction], in payload: [UInt8],
+        _ context: inout ExecutionContext,
+        _ executor: inout CommandExecutor
+    ) throws(CommandError) -> PartVotes {
+        if let earlier = machine.trial.take() {
+            database.keyspace.rollBack()
+            if case .finished(let votes) = earlier { return votes }
+        }
+        let byteCount = database.keyspace.byteCount
+        database.keyspace.beginUndo()
+        var progress = Trial.interrupted
+        defer {
+            if context.report.isSuspended {
+                machine.trial = progress
+            } else {
+                database.keyspace.rollBack()
+            }
+        }
+        let votes = try vote(on: transactions, in: payload, mayWrite: true, &context, &executor)
+        progress = .finished(votes)
+        // Removing a range is quick, but the rollback inserts each of its elements.
+        let removedByteCount = max(0, byteCount - database.keyspace.byteCount)
+        try charge(removedByteCount * Self.workOfRemovedByte, to: &context)
+        return votes
+    }
 
     private func vote(
         on transactions: [ShippedTransaction], in payload: [UInt8], mayWrite: Bool,
@@ -120,6 +155,8 @@ struct PartExecution {
                 inner.scriptMemoryLeft =
                     Self.trialLimit.madeByteCount - (inner.madeByteCount - context.madeByteCount)
                 writer.byteLimit = Self.trialLimit.replyByteCount - replyByteCount
+                let workLeft = mayWrite ? Self.trialLimit.work - context.report.work : .max
+                inner.inlineWork = min(context.inlineWork, workLeft)
                 if isWrite {
                     executor.write(row, request, on: machine, &inner, into: &writer)
                 } else {
@@ -135,7 +172,8 @@ struct PartExecution {
                     Self.workOfCommand + inner.report.work + writer.replyByteCount, to: &context)
                 replyByteCount += writer.replyByteCount
                 votes.isTooLarge =
-                    writer.isTooLong || inner.scriptMemoryLeft < 0
+                    inner.report.isSuspended || workLeft < 0 || writer.isTooLong
+                    || inner.scriptMemoryLeft < 0
                     || replyByteCount > Self.trialLimit.replyByteCount
                 replies.append(littleEndian: UInt32(writer.replyByteCount))
                 replies.append(copying: writer.buffer.span)

@@ -48,6 +48,12 @@ extension ReplicatedState {
         return true
     }
 
+    /// Whether the owners' replies to a transaction hold. The home shard's share of a command fails only for a sharded stream's name.
+    package func permits(_ decision: TransactionDecision) -> Bool {
+        ledger.decisions.permits(decision)
+            && (!decision.hasHomeShare || numberedDatabases[0].keyspace.shardedStreamCount == 0)
+    }
+
     /// The commit point of a transaction with shipped commands.
     package func commit(_ decision: TransactionDecision) { ledger.decisions.commit(decision) }
 

@@ -92,6 +92,8 @@ package struct TransactionPlan {
             && home.ledger.borrowed.isEmpty
     }
 
+    package var hasHomeShare: Bool { splits.contains { !$0.homeShare.isEmpty } }
+
     /// What stays of the split commands.
     var homeShares: [[UInt8]] { splits.map(\.homeShare).filter { !$0.isEmpty } }
 
@@ -215,7 +217,11 @@ package struct TransactionPlan {
                 KeyFamily.members(of: command.copy(position), includingDeadLetters: false))
         }
         let slots = families.map { destination(of: $0) }
-        guard slots.contains(where: { $0 != slots[0] }) else {
+        // A borrowed key could be a sharded stream's name, for which the home shard's share would fail.
+        let mayFail = zip(slots, families).contains {
+            $0 == nil && !$1.allSatisfy { isHomeKey($0.span) }
+        }
+        guard slots.contains(where: { $0 != slots[0] }), !mayFail || !row.kind.isWrite else {
             return add(
                 command.bytes, as: .command, keys: families.flatMap { $0 },
                 needsMemory: row.needsMemory)
@@ -261,15 +267,19 @@ package struct TransactionPlan {
         return homeSlots.serves(slot) || borrowedSlots.index(of: slot) != nil ? nil : slot
     }
 
+    private func isHomeKey(_ key: Span<UInt8>) -> Bool {
+        switch rules.placement(of: key) {
+        case .home: true
+        case .spread(let slot): homeSlots.serves(slot)
+        case .moving: false
+        }
+    }
+
     /// The key stays in the request, so the home shard borrows it unless it is its own.
     private mutating func keep(_ key: Span<UInt8>) {
         keepsWords = true
-        let slot: SlotID
-        switch rules.placement(of: key) {
-        case .home: return
-        case .spread(let own) where homeSlots.serves(own): return
-        case .spread(let own), .moving(let own, _): slot = own
-        }
+        if isHomeKey(key) { return }
+        let slot = SlotID(key: key)
         guard borrowedSlots.index(of: slot) == nil else { return }
         (borrowedSlots[slot], needsSecondPass) = ((), true)
     }
