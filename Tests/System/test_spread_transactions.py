@@ -109,7 +109,7 @@ def test_shipped_writes_must_fit_their_owner(nodes, client):
 def test_a_write_that_does_not_fit_gets_no_other_refused(nodes, client):
     def write(number):
         if number == 0:
-            assert "EXECABORT" in str(pytest.raises(redis.ResponseError, run, client, ("SET", A, "x" * 900_000), ("INCR", B)).value)
+            assert "quota" in str(pytest.raises(redis.ResponseError, run, client, ("SET", A, "x" * 900_000), ("INCR", B)).value)
         else:
             run(client, ("INCR", f"cache:{{{A}}}"), ("INCR", C))
 
@@ -139,7 +139,7 @@ def test_a_slow_command_borrows_its_keys(nodes, client):
     other = f"cache:{{{A}}}"
     client.mset({A: "ab" * 5000, other: "ba" * 5000})
     before = metric(nodes, "borrowed_bytes")
-    assert run(client, ("LCS", A, other, "LEN"), ("INCR", B)) == [9999, 1]
+    assert run(client, *[("LCS", A, other, "LEN")] * 25, ("INCR", B)) == [9999] * 25 + [1]
     wait_until(lambda: metric(nodes, "borrowed_bytes") >= before + 20_000, 30, "the values are counted")
 
 
@@ -219,6 +219,8 @@ def test_shipped_commands_are_counted_once(nodes, client):
     run(client, ("HINCRBY", A, "f", 1), ("HINCRBY", B, "f", "x"), ("HLEN", A), ("HLEN", C))
     run(client, ("HLEN", A), ("HLEN", B), ("EXISTS", A, B, C))
     run(client, ("EXISTS", A, B, "home"), ("DEL", A, B, C))
+    # The owners count a write when they commit it, which this read awaits.
+    assert client.mget(A, B, C) == [None] * 3
     counts = client.info("commandstats")
     assert (counts["cmdstat_hincrby"]["calls"], counts["cmdstat_hincrby"]["failed_calls"]) == (2, 1)
     assert [counts[f"cmdstat_{name}"]["calls"] for name in ("hlen", "exists", "del", "exec")] == [4, 2, 1, 3]
