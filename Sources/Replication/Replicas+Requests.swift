@@ -212,8 +212,8 @@ extension Replicas {
         if byteCount >= view.certainRoom - memory.awaitedGrowth {
             switch checkMemory(
                 for: request, row, byteCount: byteCount, in: location.database, of: shard,
-                growth: growth,
-                addsEvents: addsEvents, term: memoryTerm, isDiskFull: view.lacksRoom,
+                growth: growth, addsEvents: addsEvents, term: memoryTerm,
+                isDiskFull: view.lacksRoom,
                 hadDryRun: mayDryRun, requester, now: now, using: &services)
             {
             case .admitted(let term): memoryTerm = term
@@ -231,13 +231,9 @@ extension Replicas {
                 term: memoryTerm, &services)
         } else {
             append(
-                admitted: request, row, operation, at: location, kind: terms.kind, to: shard,
+                admitted: request, row, operation, at: location, terms: terms, to: shard,
                 for: requester.session, estimate: estimate, addsEvents: addsEvents,
                 term: memoryTerm, now: now, &services)
-            if terms.extraByteCount < 0 {
-                shards[shard].open.loanByteCount -= terms.extraByteCount
-                memory.awaitedGrowth += terms.extraByteCount
-            }
         }
         return .accepted
     }
@@ -362,7 +358,7 @@ extension Replicas {
     @inline(__always)
     private mutating func append(
         admitted request: borrowing Request, _ row: Int, _ operation: PendingOperation,
-        at location: KeyLocation, kind: EntryCommandKind, to shard: ShardIndex,
+        at location: KeyLocation, terms: WriteTerms, to shard: ShardIndex,
         for session: SessionIndex, estimate: GrowthEstimate, addsEvents: Bool,
         term: ScriptTerms.Memory, now: Moment, _ services: inout LoopServices
     ) {
@@ -374,11 +370,15 @@ extension Replicas {
         if services.executor.table.rows[row].mayRunScript {
             appendScriptTerms(memory: term, to: shard, using: &services)
         }
+        let kind = terms.kind
         append(request.bytes, at: location, kind: kind, to: shard, operation, using: &services)
         if kind == .chainHead {
             shards[shard].open.chainSession = Int32(session.rawValue)
         } else if kind == .keyLoan, KeyLoanRequest.carriesValues(request.bytes) {
             shards[shard].open.loanByteCount += request.bytes.count
+        } else if terms.extraByteCount < 0 {
+            shards[shard].open.loanByteCount -= terms.extraByteCount
+            memory.awaitedGrowth += terms.extraByteCount
         }
         shards[shard].open.growth += estimate.byteCount
         memory.awaitedGrowth += request.bytes.count + estimate.byteCount

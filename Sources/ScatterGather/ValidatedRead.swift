@@ -17,7 +17,7 @@ package struct ValidatedRead {
     }
 
     private let request: [UInt8]
-    private let plan: TransactionPlan
+    package let plan: TransactionPlan
     private let version: RESPVersion
     private let rulesVersion: UInt64
     private var phase = Phase.reading
@@ -34,11 +34,6 @@ package struct ValidatedRead {
         else { return nil }
         (self.request, self.plan) = ([UInt8](copying: request.bytes), plan)
         (self.version, rulesVersion) = (version, services.cluster.spreadRules.version)
-    }
-
-    /// Empty if one shard has them all.
-    package var keysAcrossShards: [[UInt8]] {
-        plan.parts.count > 1 ? plan.parts.flatMap(\.keys) : []
     }
 
     package var firstRound: ScatterPlan {

@@ -113,7 +113,14 @@ extension LoopCore {
         } catch {
             return services.refuse(requester, error)
         }
-        let machine = replicas.shards[shard].ownedMachine
+        return describe(shard, present: view.present, to: requester)
+    }
+
+    /// Answers `BACKUP.SHARD`.
+    private mutating func describe(_ shard: ShardIndex, present: Int64, to requester: Requester)
+        -> Disposition
+    {
+        let (machine, group) = (replicas.shards[shard].ownedMachine, replicas.shards[shard].group)
         let token =
             machine.checksOwnership ? [machine.spreadRules.version, machine.ledger.takenCount] : []
         let reply = services.connections.beginReply(to: requester)
@@ -122,7 +129,7 @@ extension LoopCore {
         services.connections.writer.integer(
             Int(clamping: replicas.lastSeenIndex(of: shard).rawValue))
         services.connections.writer.integer(
-            Int(max(replicas.shards[shard].appliedStamp, view.present)))
+            Int(max(replicas.shards[shard].appliedStamp, present)))
         services.connections.writer.integer(replicas.shards[shard].ownedMachine.shownKeyCount)
         let ranges = replicas.shards[shard].slots.ranges.map(\.slots)
         services.connections.writer.array(ranges.count * 2)

@@ -145,32 +145,16 @@ struct KeyGate {
         removeAppliedSteps(replicas)
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
-            let isRead = step == .peek || step == .validate
-            guard let loan = KeyLoanRequest(step, request, readsNames: !isRead) else {
-                return .refuse(.syntax)
-            }
-            if isRead, case let machine = replicas.shards[shard].ownedMachine,
-                !machine.ledger.isEmpty,
-                !KeyLoanRequest.allNames(
-                    in: request, satisfy: { machine.custody(of: $0) != .frozen })
-            {
-                return .wait
-            }
             return verdict(
-                onMove: loan, step, on: shard, for: session, now: now, replicas, services)
-                ?? verdict(
-                    on: loan, on: shard, hasUnappliedStep: !changing.isEmpty, &borrower, now: now,
-                    replicas)
+                onStep: step, request, hasUnappliedStep: !changing.isEmpty, on: shard, for: session,
+                &borrower, now: now, replicas, services)
         }
 
         let machine = replicas.shards[shard].ownedMachine
         let reference = services.connections.reference(to: session)
         let mayShip = ShippingGate.applies(to: request, row, on: machine, services.executor)
-        // A collision only borrows the wrong keys first. But a plan fits only the request and the protocol that it was made for.
-        let fingerprint =
-            Keyspace.hash(of: request.bytes.extracting(last: mayShip ? .max : 512))
-            &+ UInt64(request.bytes.count)
-            &+ UInt64(services.connections[session].version.rawValue) << 56
+        let fingerprint = Self.fingerprint(
+            of: request, isExact: mayShip, services.connections[session].version)
         let want =
             machine.isHome
             ? borrower?.wants.retry(reference, fingerprint: fingerprint, now: now) : nil
@@ -325,6 +309,29 @@ struct KeyGate {
             }
         }
         return nil
+    }
+
+    private mutating func verdict(
+        onStep step: KeyLoanStep, _ request: borrowing Request, hasUnappliedStep: Bool,
+        on shard: ShardIndex,
+        for session: SessionIndex, _ borrower: inout KeyBorrower?, now: Instant,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> Verdict {
+        let isRead = step == .peek || step == .validate
+        guard let loan = KeyLoanRequest(step, request, readsNames: !isRead) else {
+            return .refuse(.syntax)
+        }
+        if isRead, case let machine = replicas.shards[shard].ownedMachine,
+            !machine.ledger.isEmpty,
+            !KeyLoanRequest.allNames(
+                in: request, satisfy: { machine.custody(of: $0) != .frozen })
+        {
+            return .wait
+        }
+        return verdict(onMove: loan, step, on: shard, for: session, now: now, replicas, services)
+            ?? verdict(
+                on: loan, on: shard, hasUnappliedStep: hasUnappliedStep, &borrower, now: now,
+                replicas)
     }
 
     /// The verdict on a step of a move that needs no log entry, or must wait for captured events.
@@ -509,6 +516,14 @@ struct KeyGate {
             withMemoryBelow: batch, now: services.executor.present)
         if replicas.shards[shard].raft.memoryLeft < batch { full.append(services.settings.nodeID) }
         return full.allSatisfy { record.replica(on: $0) != nil }
+    }
+
+    /// A collision only borrows the wrong keys first. But a plan fits only the request and the protocol that it was made for.
+    private static func fingerprint(
+        of request: borrowing Request, isExact: Bool, _ version: RESPVersion
+    ) -> UInt64 {
+        Keyspace.hash(of: request.bytes.extracting(last: isExact ? .max : 512))
+            &+ UInt64(request.bytes.count) &+ UInt64(version.rawValue) << 56
     }
 
     /// The error for a request that needs memory, when an owner of its keys has none.

@@ -79,11 +79,11 @@ struct KeyWants {
             keys: keys, plan: plan)
     }
 
-    /// The keys of a request that may run now, but only once, since it may be admitted again.
-    mutating func takeKeysToMeter(of session: SessionIndex) -> [[UInt8]]? {
+    /// A request that may run now, but only once, since it may be admitted again.
+    mutating func takeToMeter(_ session: SessionIndex) -> Want? {
         guard let want = wants[session], want.isReady, !want.isMetered else { return nil }
         wants[session]?.isMetered = true
-        return want.keys + (want.plan?.parts.flatMap(\.keys) ?? [])
+        return want
     }
 
     mutating func remove(_ session: SessionIndex) { wants[session] = nil }

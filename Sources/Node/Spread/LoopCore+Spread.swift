@@ -26,10 +26,10 @@ extension LoopCore {
         {
         case .admit(let admitted):
             terms = admitted
-            if admitted.hasBorrowedKey { meterBorrowedKeys(of: session, on: shard) }
+            if admitted.hasBorrowedKey { meterRequest(of: session, on: shard) }
             return nil
         case .admitRemainder(let remainder, let terms):
-            meterBorrowedKeys(of: session, on: shard)
+            meterRequest(of: session, on: shard)
             return execute(
                 remainder: remainder, row, at: location, on: shard, terms: terms, for: requester,
                 now: now)
@@ -106,10 +106,11 @@ extension LoopCore {
         borrower?.wants.isParked(session, now: now) == true || keyGate.hasPlanned(session, now: now)
     }
 
-    private mutating func meterBorrowedKeys(of session: SessionIndex, on shard: ShardIndex) {
-        guard let keys = borrower?.wants.takeKeysToMeter(of: session) else { return }
+    private mutating func meterRequest(of session: SessionIndex, on shard: ShardIndex) {
+        guard let want = borrower?.wants.takeToMeter(session) else { return }
+        let home = replicas.shards[shard].ownedMachine
         services.executor.spreadMeter.noteRequest(
-            for: keys, on: replicas.shards[shard].ownedMachine)
+            borrowing: want.keys, on: home, shipping: want.plan, by: home.spreadRules)
     }
 
     /// Counts a refusal for size, whose error names no rule.

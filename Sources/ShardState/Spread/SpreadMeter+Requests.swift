@@ -6,6 +6,8 @@ import Topology
 
 /// Finds the rules that a request's costs count under.
 extension SpreadMeter {
+    private static var sampleCount: Int { 64 }
+
     /// Counts an error reply if it is a ``CommandError/unservable(_:rule:)``.
     @inline(never)
     package mutating func note(error text: String) {
@@ -27,23 +29,16 @@ extension SpreadMeter {
         noteRefusal(by: rule, objection: sentence.split(separator: " ").joined(separator: " "))
     }
 
-    /// Counts a request that the home shard runs on keys of other shards, with the values that it has borrowed.
-    /// It has no value of a shipped key.
-    package mutating func noteRequest(for keys: [[UInt8]], on home: ReplicatedState) {
-        let database = home.numberedDatabases[0]
-        noteRequest(for: keys, by: home.spreadRules) {
-            database.keyspace.transferredByteCount(at: database.keyspace.locate($0.span, now: .min))
-        }
-    }
-
-    /// Counts an atomic request across shards. Moving keys are left out, because they cost a loan only once.
+    /// Counts an atomic request across shards, with the values that `home` has borrowed for it. Moving keys are left out, because they
+    /// cost a loan only once. Shipped keys may be millions, so a sample stands for them.
     package mutating func noteRequest(
-        for keys: [[UInt8]], by rules: SpreadRules, borrowedByteCount: ([UInt8]) -> Int = { _ in 0 }
+        borrowing keys: [[UInt8]] = [], on home: ReplicatedState? = nil,
+        shipping plan: TransactionPlan?, by rules: SpreadRules
     ) {
         var parts: [(rule: String, bytes: [UInt8], keyCount: Int, byteCount: Int)] = []
-        for key in keys {
+        func add(_ key: [UInt8], keyCount: Int, byteCount: Int) {
             if rules.isChanging {
-                guard case .spread = rules.placement(of: key.span) else { continue }
+                guard case .spread = rules.placement(of: key.span) else { return }
             }
             // Most keys of a request share a rule, and looking one up allocates.
             var index = parts.firstIndex { key.starts(with: $0.bytes) || $0.rule == "*" }
@@ -51,9 +46,21 @@ extension SpreadMeter {
                 index = parts.firstIndex { $0.rule == rule } ?? parts.count
                 if index == parts.count { parts.append((rule, Array(rule.utf8), 0, 0)) }
             }
-            guard let index else { continue }
-            parts[index].keyCount += 1
-            parts[index].byteCount += borrowedByteCount(key)
+            guard let index else { return }
+            parts[index].keyCount += keyCount
+            parts[index].byteCount += byteCount
+        }
+        if let database = home?.numberedDatabases[0] {
+            for key in keys {
+                let place = database.keyspace.locate(key.span, now: .min)
+                add(key, keyCount: 1, byteCount: database.keyspace.transferredByteCount(at: place))
+            }
+        }
+        let shipped = plan?.keys.items ?? []
+        // An odd step doesn't follow a transaction that alternates between two prefixes.
+        let step = shipped.count / Self.sampleCount | 1
+        for index in stride(from: 0, to: shipped.count, by: step) {
+            add(shipped[index].name, keyCount: min(step, shipped.count - index), byteCount: 0)
         }
         for part in parts {
             noteRequest(under: part.rule, keyCount: part.keyCount, byteCount: part.byteCount)
