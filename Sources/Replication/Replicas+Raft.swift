@@ -28,6 +28,7 @@ extension Replicas {
         if let snapshot = recovered.snapshot, let parent {
             // Its file may be missing, and the parent makes the same state again.
             shards[parent].raft.recall(committedThrough: snapshot.index)
+            scheduler.notePossibleWork(of: parent)
         } else if let snapshot = recovered.snapshot {
             let file = WALFile.snapshot(recovered.group, snapshot.index)
             var metadataBytes: [UInt8] = []

@@ -135,13 +135,6 @@ struct KeyGate {
         }
         guard location.database == SpreadRules.database else { return .admit(terms) }
         guard Self.isCurrent(shard, replicas, services) else { return .wait }
-        if command.loanStep != nil {
-            if replicas.shards[shard].hasLongSpreadRequest {
-                longRequestsYieldUntil[shard] = now.advanced(milliseconds: Self.yieldMilliseconds)
-            }
-        } else if isLong, now < longRequestsYieldUntil[shard] ?? .zero {
-            return .giveWay
-        }
         removeAppliedSteps(replicas)
         let changing = steps.filter { $0.shard == shard }.map(\.keys)
         if let step = command.loanStep {
@@ -149,6 +142,7 @@ struct KeyGate {
                 onStep: step, request, hasUnappliedStep: !changing.isEmpty, on: shard, for: session,
                 &borrower, now: now, replicas, services)
         }
+        if isLong, now < longRequestsYieldUntil[shard] ?? .zero { return .giveWay }
 
         let machine = replicas.shards[shard].ownedMachine
         let reference = services.connections.reference(to: session)
@@ -317,6 +311,9 @@ struct KeyGate {
         for session: SessionIndex, _ borrower: inout KeyBorrower?, now: Instant,
         _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) -> Verdict {
+        if replicas.shards[shard].hasLongSpreadRequest {
+            longRequestsYieldUntil[shard] = now.advanced(milliseconds: Self.yieldMilliseconds)
+        }
         let isRead = step == .peek || step == .validate
         guard let loan = KeyLoanRequest(step, request, readsNames: !isRead) else {
             return .refuse(.syntax)
