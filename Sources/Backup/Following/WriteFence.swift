@@ -44,12 +44,26 @@ struct WriteFence {
         }
     }
 
+    /// Also rewrites the configuration files: an earlier cutover, or Sentinel during a failover, may have saved the fence.
     func undo() {
-        for entry in closed where (try? entry.server.run(entry.undo)) == nil {
-            tell(
-                .trouble(
-                    "\(entry.server.access.address) may still refuse writes: send it \(entry.undo.joined(separator: ", and "))"
-                ))
+        for entry in closed {
+            let address = entry.server.access.address
+            guard (try? entry.server.run(entry.undo)) != nil else {
+                let commands = entry.undo + (entry.persists ? [Self.rewrite] : [])
+                tell(
+                    .trouble(
+                        "\(address) may still refuse writes: send it \(commands.joined(separator: ", and "))"
+                    ))
+                continue
+            }
+            do throws(BackupFailure) {
+                if entry.persists { try entry.server.run([Self.rewrite]) }
+            } catch {
+                tell(
+                    .trouble(
+                        "warning: \(address) may refuse writes again if it restarts, so check min-replicas-to-write in its configuration file: \(error)"
+                    ))
+            }
         }
     }
 }
