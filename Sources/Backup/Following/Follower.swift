@@ -332,7 +332,7 @@ package final class Follower {
     private func cutOver(_ mirror: Mirror) throws(BackupFailure) -> Outcome? {
         nextFileAt = .now
         for source in sources { try wait(for: source, toReach: try source.server.place()) }
-        let sentinels = try listenForSentinels()
+        let sentinels = try findSentinels()
         if !sentinels.isEmpty {
             tell(.sentinels(sentinels.map(\.address)))
             // Fails before the comparison, which can take long.
@@ -408,17 +408,36 @@ package final class Follower {
         }
     }
 
+    /// The sentinels that announce themselves now, and those that did earlier and still answer.
+    ///
+    /// A silent one may be cut off from the source, and may have replaced it. One that is gone only causes a warning,
+    /// so that stopping all sentinels always permits a cutover.
+    private func findSentinels() throws(BackupFailure) -> [SourceSentinel] {
+        let source = sources[0]
+        guard source.server.leaders == nil else { return [] }
+        var found = try listenForSentinels()
+        for sentinel in source.link.use({ $0.sentinels }) where !found.contains(sentinel) {
+            if let reason = sentinel.absence(source: source.server.access) {
+                tell(
+                    .trouble(
+                        "warning: the sentinel \(sentinel.address) has fallen silent, and can't confirm that the source is still the primary: \(reason)"
+                    ))
+            } else {
+                found.append(sentinel)
+            }
+        }
+        return found
+    }
+
     /// The sentinels that announce themselves on the source now.
     private func listenForSentinels() throws(BackupFailure) -> [SourceSentinel] {
         let source = sources[0]
         // A sentinel also subscribes there.
-        guard source.server.leaders == nil,
-            try source.server.info("stats")["pubsub_channels"] != "0"
-        else { return [] }
-        source.link.use { $0.sentinels = [] }
+        guard try source.server.info("stats")["pubsub_channels"] != "0" else { return [] }
+        source.link.use { $0.recentSentinels = [] }
         ClusterCaller.sleep(SourceSentinel.listeningTime)
         try wait(for: source, toReach: try source.server.place())
-        return source.link.use { $0.sentinels }
+        return source.link.use { $0.recentSentinels }
     }
 
     private func findReplicas(_ sentinels: [SourceSentinel]) throws(BackupFailure)

@@ -29,8 +29,10 @@ final class ReplicaLink: @unchecked Sendable {
         /// Whether keys have changed that nobody has named.
         var needsFile = false
         var haveLibrariesChanged = true
-        /// Those that have announced themselves since this was emptied, without duplicates.
+        /// All that have announced themselves during the import, without duplicates.
         var sentinels: [SourceSentinel] = []
+        /// The same since this was emptied.
+        var recentSentinels: [SourceSentinel] = []
         /// Why there is no link for now.
         var trouble: String?
         /// Why there will be none any more.
@@ -198,10 +200,8 @@ final class ReplicaLink: @unchecked Sendable {
             return []
         case .sentinel(let sentinel):
             use { state in
-                guard state.sentinels.count < SourceSentinel.countLimit,
-                    !state.sentinels.contains(sentinel)
-                else { return }
-                state.sentinels.append(sentinel)
+                sentinel.add(to: &state.sentinels)
+                sentinel.add(to: &state.recentSentinels)
             }
             return []
         case .keys(let named): keys = named

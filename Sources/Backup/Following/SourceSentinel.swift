@@ -16,7 +16,7 @@ struct SourceSentinel: Hashable, Sendable {
     /// Each sentinel announces itself every 2 s.
     static let listeningTime = Duration.seconds(3)
     /// Bounds what an import remembers, since any client can publish on the channel.
-    static let countLimit = 256
+    private static let countLimit = 256
 
     let address: Address
     let masterName: String
@@ -28,6 +28,26 @@ struct SourceSentinel: Hashable, Sendable {
             return nil
         }
         (self.address, masterName) = (address, String(fields[4]))
+    }
+
+    func add(to known: inout [SourceSentinel]) {
+        if known.count < Self.countLimit, !known.contains(self) { known.append(self) }
+    }
+
+    /// Why this sentinel seems to be gone: it can't be reached, or no longer monitors the master.
+    ///
+    /// - Returns: `nil` if it runs, even if it refuses the login.
+    func absence(source: SourceAccess) -> String? {
+        do throws(BackupFailure) {
+            let reply = try connect(source).ask(words("SENTINEL MASTER \(masterName)"))
+            guard case .error(let error) = reply, error.hasPrefix("ERR No such master") else {
+                return nil
+            }
+            return "it no longer monitors \(masterName)"
+        } catch {
+            guard case .sourceLost(let reason) = error else { return nil }
+            return reason
+        }
     }
 
     /// Asks for the replicas of the primary whose `run_id` is `runID`.
