@@ -49,30 +49,35 @@ extension Keyspace {
     }
 
     /// Whether the next elements of `live` are the last ones of `old`, as in a queue that was never lost.
+    ///
+    /// Elements can repeat, so this finds the longest such run with the Knuth-Morris-Pratt algorithm, on their hashes.
+    ///
+    /// - Complexity: O(elements of the shorter list).
     private static func continues(_ live: Entry, _ old: Entry, poppingLeft: Bool) -> Bool {
-        let (newer, older) = (Elements(live), Elements(old))
-        var next: [UInt8] = []
-        newer.forEach(at: newer.positions, isReversed: !poppingLeft) { element, _ in
-            next = [UInt8](copying: element)
-            return false
-        }
-        var sharedCount = older.count
-        older.forEach(at: older.positions, isReversed: !poppingLeft) { element, _ in
-            if element.isSame(as: next.span) { return false }
-            sharedCount -= 1
-            return true
-        }
-        guard sharedCount > 0, sharedCount <= newer.count else { return false }
-        func hash(of list: Entry, atLeft: Bool) -> UInt64 {
-            var hash: UInt64 = 0
+        let count = min(Elements(live).count, Elements(old).count)
+        /// The hashes of the `count` elements at one end, in the order in which consumers get them.
+        func hashes(of list: Entry, atLeft: Bool) -> [UInt64] {
+            var hashes: [UInt64] = []
             let elements = Elements(list)
             let all = elements.positions
-            elements.forEachOrdered(at: atLeft ? all.prefix(sharedCount) : all.suffix(sharedCount))
-            {
-                hash = Entry.hash(of: $1, secret: mixed(hash))
+            elements.forEachOrdered(at: atLeft ? all.prefix(count) : all.suffix(count)) {
+                hashes.append(Entry.hash(of: $1, secret: 0))
             }
-            return hash
+            if !poppingLeft { hashes.reverse() }
+            return hashes
         }
-        return hash(of: live, atLeft: poppingLeft) == hash(of: old, atLeft: !poppingLeft)
+        let head = hashes(of: live, atLeft: poppingLeft)
+        // For each prefix of `head`, the length of its longest proper suffix that is also a prefix.
+        var borders = [0]
+        func extend(_ length: Int, by hash: UInt64) -> Int {
+            var length = length
+            while length > 0, head[length] != hash { length = borders[length - 1] }
+            return head[length] == hash ? length + 1 : 0
+        }
+        for hash in head.dropFirst() {
+            let border = extend(borders[borders.count - 1], by: hash)
+            borders.append(border)
+        }
+        return hashes(of: old, atLeft: !poppingLeft).reduce(0, extend) > 0
     }
 }
