@@ -43,7 +43,9 @@ package enum JoinProgress: Equatable {
         } else if let old = report.leaving?.first(where: { $0.successor == own.id }) {
             self = .waiting("replacing \(report.shownName(old.node))")
         } else if !report.missing.isEmpty {
-            self = .waiting(report.missing.joined(separator: "; "))
+            // Loading data has no time limit, like copying it.
+            let reason = report.missing.joined(separator: "; ")
+            self = report.ownProgress == nil ? .blocked(reason) : .waiting(reason)
         } else {
             self = staying.count < Self.replicaCount ? .needsThirdNode : .replicated
         }
@@ -70,7 +72,8 @@ package enum JoinProgress: Equatable {
         }
         if copies.isEmpty, let delay = report.moving?.delay { return .waiting(delay) }
         let doneCount = report.shards.count { isReplicated($0, report) }
-        return .waiting(
-            "\(doneCount) of \(report.shards.count) shards have \(replicaCount) replicas")
+        let count = "\(doneCount) of \(report.shards.count) shards have \(replicaCount) replicas"
+        guard copies.isEmpty, report.moving?.waiting ?? 0 == 0 else { return .waiting(count) }
+        return .blocked("\(count), and no copy is running or planned")
     }
 }

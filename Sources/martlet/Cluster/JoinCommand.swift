@@ -51,7 +51,7 @@ struct ClusterJoinCommand: ParsableCommand {
             try waitFor { try await client.request(JoinRequest(peer: "\(address)")) }
             return nil
         }
-        try follow(failing: "the data has fewer than three replicas") { try step(client) }
+        try follow(failing: "the join is not complete") { try step(client) }
     }
 
     private func checkReachesPeers(_ report: StatusReport, at address: Address) throws {
