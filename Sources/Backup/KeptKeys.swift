@@ -1,7 +1,7 @@
 package import Keyspace
 import Primitives
 
-/// The keys that existed with another value than the backup's, and what became of their old versions.
+/// The keys that existed with another value than the backup's or were restored earlier, and what became of their old versions.
 package struct KeptKeys: Sendable {
     package struct Key: Sendable {
         package let key: BackupSummary.Key
@@ -10,6 +10,7 @@ package struct KeptKeys: Sendable {
         package fileprivate(set) var copy: Copy?
 
         package var isMerged: Bool { result == .merged || result == .mergedIntoQueue }
+        package var isSkipped: Bool { result == .skipped }
         package var isQueue: Bool { type == .list || type == .stream || type == .sharding }
     }
 
@@ -49,7 +50,7 @@ package struct KeptKeys: Sendable {
             var copies = isCopying[source] == true
             if piece.isFirst {
                 var kept = Key(key: key, type: piece.type, result: result)
-                if plan.copies, !kept.isMerged {
+                if plan.copies, !kept.isMerged, !kept.isSkipped {
                     kept.copy = copyNames.insert(copy).inserted ? .written(copy) : .taken(copy)
                     if piece.type == .sharding, !plan.prefix.isEmpty { kept.copy = .unsupported }
                 }
@@ -79,7 +80,8 @@ package struct KeptKeys: Sendable {
             }
         }
         try caller.waitForAll()
-        let taken = caller.takeSkipped().existing
+        // A copy that is skipped exists, and an earlier run wrote it.
+        let taken = caller.takeSkipped().existing.filter { $0.value != .skipped }
         for index in keys.indices {
             guard case .written(let copy) = keys[index].copy, let result = taken[copy] else {
                 continue

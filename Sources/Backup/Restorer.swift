@@ -152,14 +152,15 @@ package enum Restorer {
         try keys.run(input, extending: ttlExtension, enforcesQuota: suspension.enforcesQuota)
         let skipped = caller.takeSkipped(next: SkippedKeys(namingExpired: true))
         let writtenCount = writer.progress.keyCount - skipped.count
+        var existing = skipped.existing
+        for key in keys.movedQueues { existing[key] = .skipped }
         let kept = try explaining(
             "The missing keys are restored, but not all copies. Fix the cause, and run the same command again."
         ) { () throws(BackupFailure) in
             try KeptKeys(
-                skipped.existing, in: input, extending: ttlExtension, options, receipts, writer,
+                existing, in: input, extending: ttlExtension, options, receipts, writer,
                 caller)
         }
-        let unchangedCount = skipped.unchangedCount + keys.movedQueues.count
         let evicted = try caller.evictedKeyCounts().reduce(0) {
             $0 + $1.value - before[$1.key, default: $1.value]
         }
@@ -173,9 +174,9 @@ package enum Restorer {
             summary: checked, refusedParameters: refused, users: users,
             evictedKeyCount: evicted,
             writtenKeyCount: writtenCount,
-            existingKeyCount: unchangedCount + skipped.existing.count
-                - kept.keys.count(where: \.isMerged),
-            unchangedKeyCount: unchangedCount, expiredKeyCount: skipped.expiredCount,
+            existingKeyCount: skipped.unchangedCount + existing.count
+                - kept.keys.count { $0.isMerged || $0.isSkipped },
+            unchangedKeyCount: skipped.unchangedCount, expiredKeyCount: skipped.expiredCount,
             keptKeys: kept,
             skippedLockCount: dropsTokens ? checked.lockCount : 0)
     }

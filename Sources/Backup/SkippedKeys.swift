@@ -4,10 +4,10 @@ import RESP
 
 /// The keys that a restore which keeps existing keys has not written as they are in the backup.
 struct SkippedKeys {
-    /// Keys that have the backup's value, or got it earlier. That includes a write that was repeated after its reply was lost.
+    /// Keys that have the backup's value. That includes a write that was repeated after its reply was lost.
     private(set) var unchangedCount = 0
     private(set) var expiredCount = 0
-    /// The other keys that exist, by their names in the cluster.
+    /// The other keys that exist or have a receipt, by their names in the cluster.
     private(set) var existing: [BackupSummary.Key: RestoreResult] = [:]
 
     /// Whether expired keys go into ``existing`` too. A backup of a cache may have millions.
@@ -24,7 +24,7 @@ struct SkippedKeys {
         case .written: break
         case .unchanged, .sameStream: unchangedCount += 1
         case .expired where !namesExpired: expiredCount += 1
-        case .expired, .exists, .merged, .mergedIntoQueue, .overlaps, .conflicts:
+        case .expired, .exists, .skipped, .merged, .mergedIntoQueue, .overlaps, .conflicts:
             let words = request()
             let word = words[1]
             guard let database = try? BackupCommands.database(word.span) else {

@@ -70,8 +70,7 @@ extension Keyspace {
         let receipt = terms.flatMap { $0.receipt == 0 ? nil : RestoreReceipt($0.receipt, in: slot) }
         if receipt?.prevents(mode, isKeyPresent: place.isPresent, in: self, now: now) == true {
             if remove(&staged) { dropPartlyRestored() }
-            if mode.merges { receipt?.write(mode, in: &self, now: now) }
-            return .unchanged
+            return .skipped
         }
         let isLeased = mark(at: place).map { $0.token != 0 && $0.leaseEnd > now } ?? false
         // Staging a large value only to compare it would need its memory twice.
@@ -93,7 +92,7 @@ extension Keyspace {
         }
         remove(&staged)
         let result = admit(entry, as: key, mode, now: now, featureVersion: featureVersion)
-        if [.written, .unchanged, .merged, .mergedIntoQueue].contains(result) {
+        if [.written, .merged, .mergedIntoQueue].contains(result) {
             receipt?.write(mode, in: &self, now: now)
         }
         return result

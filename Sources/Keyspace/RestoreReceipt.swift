@@ -13,13 +13,13 @@ package struct RestoreReceipt {
         key = StagingKey.name(in: slot, transfer: number)
     }
 
-    /// Whether the version must not be restored again. Until a merge is asked for, a key that was deleted since may return.
+    /// Whether the version must not be restored again. A deleted key may return as a copy, or if neither run is a merge.
     func prevents(
         _ mode: RestoreTerms.Mode, isKeyPresent: Bool, in keyspace: borrowing Keyspace, now: Int64
     ) -> Bool {
         let place = keyspace.locate(key.span, now: now)
         guard place.type == .once else { return false }
-        return mode.merges || isKeyPresent || keyspace.bytes(at: place)[0] != 0
+        return mode.merges || isKeyPresent || mode == .keep && keyspace.bytes(at: place)[0] != 0
     }
 
     func write(_ mode: RestoreTerms.Mode, in keyspace: inout Keyspace, now: Int64) {

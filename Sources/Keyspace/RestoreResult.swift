@@ -10,8 +10,10 @@ package enum RestoreResult: String, Sendable {
 
     // These need ``RestoreTerms``.
 
-    /// The key has the same value, or a receipt shows that this version of it was restored before.
+    /// The key has the same value.
     case unchanged = "UNCHANGED"
+    /// A receipt shows that this version of the key was written before. The key may have changed or gone since.
+    case skipped = "SKIPPED"
     /// The old entries are now in front of those of the existing list or stream.
     case merged = "MERGED"
     /// The same, and a consumer group became a work queue, because it had read past them.

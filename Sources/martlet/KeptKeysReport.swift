@@ -14,30 +14,40 @@ struct KeptKeysReport {
     let listsAll: Bool
 
     private var keys: [KeptKeys.Key] { outcome.keptKeys.keys }
+    private var kept: [KeptKeys.Key] { keys.filter { !$0.isSkipped } }
 
     /// The keys whose old versions were to be merged or copied, and are neither.
     var failedCount: Int { keys.count(where: hasFailed) }
 
     func print() {
         // What needs attention is never omitted in favor of what does not.
-        let ordered = keys.filter(needsAttention) + keys.filter { !needsAttention($0) }
+        let ordered =
+            keys.filter(needsAttention) + kept.filter { !needsAttention($0) }
+            + keys.filter(\.isSkipped)
         let shown = ordered.prefix(listsAll ? .max : Self.shownLimit)
         for key in shown { Console.print(line(for: key)) }
         if shown.count < keys.count {
             Console.print("and \(keys.count - shown.count) more: --list-kept names them all")
         }
         let mergedCount = keys.count(where: \.isMerged)
+        let skippedCount = keys.count(where: \.isSkipped)
         Console.print(
             "restored \(counted(outcome.writtenKeyCount, "key")), kept \(counted(outcome.existingKeyCount, "existing key"))"
                 + (outcome.unchangedKeyCount > 0
-                    ? " (\(outcome.unchangedKeyCount) unchanged or restored earlier)" : "")
-                + (plan.mergesQueues ? ", merged \(counted(mergedCount, "queue"))" : ""))
-        if !plan.mergesQueues, !plan.copies, keys.contains(where: \.isQueue) {
+                    ? " (\(outcome.unchangedKeyCount) unchanged)" : "")
+                + (plan.mergesQueues ? ", merged \(counted(mergedCount, "queue"))" : "")
+                + (skippedCount > 0 ? ", skipped \(counted(skippedCount, "key"))" : ""))
+        if skippedCount > 0 {
+            Console.print(
+                "restoring a skipped key again can repeat jobs. To do it anyway, save its present value, and restore with only --replace --match KEY"
+            )
+        }
+        if !plan.mergesQueues, !plan.copies, kept.contains(where: \.isQueue) {
             Console.print(
                 "the old entries of kept lists and streams are missing: run the command again with --merge-queues"
             )
         }
-        if !plan.copies, keys.contains(where: { !$0.isQueue }) {
+        if !plan.copies, kept.contains(where: { !$0.isQueue }) {
             Console.print(
                 "to get the old versions of kept keys, run the command again with --kept-prefix or --kept-db"
             )
@@ -48,7 +58,7 @@ struct KeptKeysReport {
         switch key.copy {
         case .written, .expired: false
         case .taken, .unsupported: true
-        case nil: plan.mergesQueues && key.isQueue && !key.isMerged
+        case nil: plan.mergesQueues && key.isQueue && !key.isMerged && !key.isSkipped
         }
     }
 
@@ -57,6 +67,10 @@ struct KeptKeysReport {
     }
 
     private func line(for key: KeptKeys.Key) -> String {
+        guard !key.isSkipped else {
+            return
+                "skipped \(key.type.name) \(text(of: key.key)): this version was restored earlier"
+        }
         let notes = [mergeNote(for: key), copyNote(for: key)].compactMap(\.self)
         return "\(key.isMerged ? "merged" : "kept") \(key.type.name) \(text(of: key.key))"
             + (notes.isEmpty ? "" : ": " + notes.joined(separator: "; "))
