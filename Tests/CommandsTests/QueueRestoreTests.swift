@@ -59,7 +59,7 @@ import Testing
         expect(try Self.restore(old, mode, into: &target), equals: "MERGED")
         expect(Self.jobs(in: target.run("LPOP q 9")).joined(separator: " "), equals: expected)
         for again in [mode, "KEEP"] {
-            expect(try Self.restore(old, again, into: &target), equals: "UNCHANGED")
+            expect(try Self.restore(old, again, into: &target), equals: "SKIPPED")
         }
         expect(target.keyspace.shownKeyCount + target.keyspace.expiringKeyCount, equals: 0)
     }

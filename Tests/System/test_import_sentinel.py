@@ -149,6 +149,34 @@ def test_no_cutover_from_a_primary_that_sentinel_has_replaced(deploy, connect):
     assert not old.primary.is_fenced() and not other.primary.is_fenced()
 
 
+def test_a_silent_sentinel_is_asked_until_it_is_stopped(deploy, connect):
+    old, other = deploy(0), deploy(0)
+    other.monitor(1)
+    sentinel = other.sentinels[0]
+    with LiveImport(old.primary, connect, old.directory) as running:
+        running.expect(FOLLOWS)
+        # The last announcement before a partition, after which the sentinel has promoted another server.
+        old.primary.client.publish("__sentinel__:hello", f"127.0.0.1,{sentinel.port},{'a' * 40},0,mymaster,127.0.0.1,{old.primary.port},0")
+        running.process.stdin.write(b"cutover\n")
+        running.expect(f"names another primary: {other.primary.address}")
+        assert not old.primary.is_fenced()
+        sentinel.kill()
+        assert running.cut_over() == 0
+    assert f"warning: the sentinel {sentinel.address} has fallen silent" in running.log.read_text() and old.primary.is_fenced()
+
+
+def test_a_failed_cutover_removes_a_saved_fence(deploy, connect):
+    old = deploy(1)
+    old.monitor(1)
+    assert old.cut_over(*connect)[0] == 0 and FENCE in old.primary.file.read_text()
+    old.replicas[0].client.execute_command("ACL", "SETUSER", "default", "-config|set")
+    assert old.cut_over(*connect)[0] == 69
+    assert not old.primary.is_fenced() and f"{FENCE} 0\n" in old.primary.file.read_text()
+    old.primary.client.execute_command("ACL", "SETUSER", "default", "-config|rewrite")
+    status, text = old.cut_over(*connect)
+    assert status == 69 and f"warning: {old.primary.address} may refuse writes again if it restarts" in text, text
+
+
 def test_without_sentinel_a_misleading_replica_address_only_warns(deploy, connect):
     old, other = deploy(2), deploy(1)
     unrelated = other.replicas[0]

@@ -1,9 +1,11 @@
 """`martlet cluster join`: one node grows to three in place."""
 import contextlib
+import http.server
 import json
 import os
 import shutil
 import subprocess
+import threading
 
 import harness
 import pytest
@@ -196,3 +198,33 @@ def test_mistakes_are_named_and_change_nothing(nodes):
     assert "can't receive replicas" in third.cluster("join", first.peer, "--timeout=4", status=69)
     third.start(RECIPE)
     assert "has three replicas" in third.cluster("join", first.peer)
+
+
+@pytest.mark.parametrize("reason", ["the node is stopping", "no copy is running or planned"])
+def test_a_join_without_progress_times_out(nodes, reason):
+    start_alone(nodes[0])
+    report = json.loads(nodes[0].cluster("status", "--json"))
+    if reason == "the node is stopping":
+        report["stopping"] = True
+    else:
+        report["nodes"] += [report["nodes"][0] | {"id": digit * 16, "peer": node.peer} for digit, node in zip("23", nodes[1:], strict=True)]
+
+    class Stuck(http.server.BaseHTTPRequestHandler):
+        """An admin port whose report never changes."""
+
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            body = json.dumps(report).encode()
+            self.send_response(202 if self.command == "POST" else 200)
+            self.send_header("Content-Length", len(body))
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_POST = do_GET
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Stuck) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        done = subprocess.run([MARTLET, "cluster", "join", nodes[1].peer, "--timeout=0", f"--connect=127.0.0.1:{server.server_port}"],
+                              capture_output=True, text=True, timeout=30)
+        server.shutdown()
+    assert done.returncode == 69 and "the join is not complete" in done.stderr and reason in done.stderr, done.stderr

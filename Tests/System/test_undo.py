@@ -113,7 +113,7 @@ def test_two_commands_undo_a_flush_through_a_proxy(nodes, connect, tmp_path):
     assert client.mget(f"key:{number}" for number in range(100)) == [b"old", b"new"] + [b"old"] * 98
     assert (client.lrange("large", 0, -1), client.ttl("large"), client.dbsize(), third.get("other")) == (LARGE, -1, 101, b"3")
     assert client.config_get("notify-keyspace-events") == {"notify-keyspace-events": ""}
-    assert "restored 0 keys, kept 102 existing keys" in martlet("restore", tmp_path / "backup", connect, "--keep-existing")
+    assert "restored 0 keys, kept 101 existing keys (100 unchanged), skipped 1 key" in martlet("restore", tmp_path / "backup", connect, "--keep-existing")
     with pytest.raises(redis.ResponseError, match="FENCED"):
         client.execute_command("LOCK.GUARD", "lock", old_token)
     assert client.execute_command("LOCK.ACQUIRE lock a PX 1000") > new_token

@@ -1,6 +1,7 @@
 """Undoing a flush while queues are busy, and restores that can't fit."""
 import collections
 import concurrent.futures
+import itertools
 import re
 import threading
 
@@ -124,7 +125,7 @@ def test_busy_lists_get_each_job_once_and_the_old_ones_in_order(nodes, client, f
                 run.result()
             wait_until(lambda: OLD[-1] in popped, 30, "the old jobs are done")
             assert "restored 0 keys" in restore("--merge-queues", "--pop-from", "right")
-            restore("--keep-existing")
+            assert "skipped list 'busy'" in restore("--keep-existing", "--match", "busy", "--match", "idle")
         finally:
             stop.set()
             producer.result()
@@ -134,6 +135,56 @@ def test_busy_lists_get_each_job_once_and_the_old_ones_in_order(nodes, client, f
     start = popped.index(OLD[0])
     assert popped[start:start + len(OLD)] == OLD
     assert (client.rpop("idle", 1000), client.exists("drained")) == ([*OLD, b"new"], 0)
+
+
+def test_only_a_restore_that_wrote_a_key_blocks_another(client, connect):
+    client.rpush("jobs", "a", "b")
+    saved = backup(connect)
+    merge = ("--merge-queues", "--pop-from", "left")
+
+    def restore(*options):
+        return martlet("restore", "-", connect, *options, stdin=saved)
+
+    for options in ["--keep-existing"], merge:
+        assert "(1 unchanged" in restore(*options)
+    client.delete("jobs")
+    client.rpush("jobs", "new")
+    assert "merged 1 queue" in restore(*merge, "--kept-prefix", "old:")
+    assert client.lpop("jobs", 9) == [b"a", b"b", b"new"]
+    for options in ["--keep-existing"], merge:
+        said = restore(*options)
+        assert "skipped list 'jobs' in database 0" in said and "kept 0 existing keys" in said and "--replace --match KEY" in said
+    assert client.dbsize() == 0
+    client.set("other", 1)
+    restore("--replace", "--match", "jobs")
+    assert (client.lrange("jobs", 0, -1), client.get("other")) == ([b"a", b"b"], b"1")
+
+    client.flushall()
+    restore("--keep-existing")
+    client.delete("jobs")
+    assert "skipped 1 key" in restore(*merge)
+    assert "restored 1 key" in restore("--keep-existing"), "the merge wrote nothing"
+
+
+@pytest.mark.parametrize("end", ["left", "right"])
+def test_a_list_with_repeated_jobs_is_merged_only_if_it_does_not_continue_the_old_one(client, flush, end):
+    words = ["".join(letters) for length in (1, 2, 3, 4) for letters in itertools.product("ab", repeat=length)]
+    pairs = [(old, live + "n") for old in words[-16:] for live in words] + [("abac", "acn"), ("aabaaab", "aabaaan"), ("aabaaab", "aabaaab"[1:])]
+    step = 1 if end == "left" else -1
+
+    def push(side):
+        with client.pipeline(transaction=False) as pipeline:
+            for pair in pairs:
+                pipeline.rpush("/".join(pair), *pair[side][::step])
+            pipeline.execute()
+
+    push(0)
+    restore = flush()
+    push(1)
+    restore("--merge-queues", "--pop-from", end, status=65)
+    for old, live in pairs:
+        continues = any(live.startswith(old[start:]) for start in range(len(old)))
+        assert b"".join(client.lrange(f"{old}/{live}", 0, -1)).decode()[::step] == (live if continues else old + live), (old, live)
 
 
 def test_a_merge_survives_an_interruption_a_lost_reply_and_a_failover(nodes, client, flush):
@@ -264,7 +315,7 @@ def test_a_merge_that_cannot_fit_leaves_the_memory_to_clients(client, flush):
         restore(*merge)
         client.delete("jobs")
         client.config_set("maxmemory", "5mb")
-        assert "1 unchanged" in restore(*merge), "a repetition needs no memory"
+        assert "skipped 1 key" in restore(*merge), "a repetition needs no memory"
     finally:
         client.config_set("maxmemory", 0)
 
@@ -280,5 +331,5 @@ def test_spread_queues_are_merged_once_although_their_rule_changes(client, conne
     assert "merged 8 queues" in restore("--merge-queues", "--pop-from", "left")
     assert [client.lpop(queue) for queue in queues] == [b"old"] * 8
     martlet("spread", connect, "--remove", "queue:")
-    assert "kept 8 existing keys (8 unchanged" in restore("--merge-queues", "--pop-from", "left")
+    assert "merged 0 queues, skipped 8 keys" in restore("--merge-queues", "--pop-from", "left")
     assert [client.lrange(queue, 0, -1) for queue in queues] == [[b"new"]] * 8
