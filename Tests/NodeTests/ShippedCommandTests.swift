@@ -2,6 +2,7 @@ import Commands
 import Consensus
 import Expectations
 import Keyspace
+import NodeProtocol
 import Primitives
 import Testing
 import Topology
@@ -17,8 +18,10 @@ struct ShippedCommandTests {
     /// In the second shard, which node 1 leads. Node 0 leads the home shard.
     private let key = "cache:{a}"
 
-    init() throws {
-        rig = try ClusterRig()
+    init() throws { try self.init(fault: nil) }
+
+    private init(fault: NodeFault?) throws {
+        rig = try ClusterRig { $1.fault = fault }
         rig.link()
         rig.lead(1, group: 2)
         let change = ParameterChange(
@@ -78,6 +81,13 @@ struct ShippedCommandTests {
     }
 
     @Test func aNewHomeLeaderFinishesTheCommit() throws {
+        expect(try valueAfterFailover(), equals: "$1\r\n1\r\n")
+        expect(
+            try Self(fault: .decisionLostInFailover).valueAfterFailover(), equals: "$-1\r\n",
+            "the scenario must depend on the new leader")
+    }
+
+    private func valueAfterFailover() throws -> String {
         try decideWithoutOwner(["INCR", key], ["INCR", "home"], reply: "*2\r\n:1\r\n:1\r\n")
         // The first `commit` is lost with both leaders.
         rig.crash(0)
@@ -89,8 +99,8 @@ struct ShippedCommandTests {
         rig.advance(milliseconds: 3000)
         resumeOwner()
         rig.advance(milliseconds: 6000)
-        expect(run(["GET", key]), equals: "$1\r\n1\r\n")
         for group: UInt32 in [1, 2] { expect(try machine(on: 2, group: group).ledger.isEmpty) }
+        return run(["GET", key])
     }
 
     @Test func aRecoveryBetweenDecisionAndCommitHasTheWholeTransaction() throws {
