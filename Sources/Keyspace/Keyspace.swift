@@ -80,6 +80,8 @@ package struct Keyspace: ~Copyable {
     var undo: UndoRecorder?
     /// Set by ``markRemovals(seed:)``.
     var recentRemovals: RecentRemovals?
+    /// The stamp of the last flush that this replica has applied. It is not in snapshots, so only reads may depend on it.
+    package var flushedAt = Int64.min
 
     /// An empty keyspace.
     ///

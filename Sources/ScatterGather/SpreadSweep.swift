@@ -43,7 +43,8 @@ package struct SpreadSweep {
         scanCount = command == .scan ? try ScanRequest(parsing: request).count : 0
         words = (0..<request.count).map { request.copy($0) }
         (self.command, self.holder) = (command, holder)
-        holdMilliseconds = isFlush || command == .keys ? 2000 : 250
+        holdMilliseconds =
+            isFlush || command == .keys ? KeyLoanRequest.flushHoldMilliseconds : 250
     }
 
     /// The first round of an attempt.

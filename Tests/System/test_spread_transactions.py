@@ -2,6 +2,7 @@
 import concurrent.futures
 import itertools
 import threading
+import time
 
 import harness
 import proxies
@@ -146,6 +147,8 @@ def test_a_slow_command_borrows_its_keys(nodes, client):
 def test_a_read_only_transaction_is_not_logged(nodes, client):
     names = [f"cache:{number}" for number in range(400)] + ["home"]
     client.mset(dict.fromkeys(names[::2], "v"))
+    # For this long after the fixture's flush, reads take the logged route.
+    time.sleep(2.1)
     with proxies.running(nodes) as proxy:
         for reader in [client_of(nodes, 2), redis.Redis("127.0.0.1", proxy.port, decode_responses=True)]:
             before = total(nodes, "martlet_entries_applied")
@@ -170,6 +173,29 @@ def test_readers_find_a_moving_token_exactly_once(nodes, client):
 
     with load(move, 1), concurrent.futures.ThreadPoolExecutor(3) as pool:
         assert set(itertools.chain(*pool.map(read, readers))) == {1}
+
+
+def test_readers_see_all_of_a_flush_or_none(nodes, client):
+    places = [A, B, "home", C]
+    readers = [client_of(nodes, number) for number in (1, 2, 3)]
+    has_ended = threading.Event()
+
+    def read(reader):
+        counts = set()
+        while not has_ended.wait(0.001):
+            counts.add(run(reader, *(("GET", place) for place in places)).count(None))
+        return counts
+
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        counts = pool.map(read, readers)
+        try:
+            for _ in range(150):
+                assert run(client, *(("SET", place, 1) for place in places)) == [True] * 4
+                time.sleep(0.01)
+                client.flushdb()
+        finally:
+            has_ended.set()
+        assert set(itertools.chain(*counts)) <= {0, 4}
 
 
 @pytest.mark.parametrize("watched", ["home", C])

@@ -92,6 +92,8 @@ def large_set(bench: Bench) -> float:
 def wide_read(bench: Bench) -> float:
     names = [f"cache:{number}" for number in range(10_000)]
     bench.send(("HSET", name, "f", 1) for name in names)
+    # Reads are logged for 2 s after a flush.
+    time.sleep(2)
     requests = [transaction(("HGET", name, "f") for name in random.sample(names, 800)) for _ in range(20)]
     before, count = sum(bench.cpu_seconds()), bench.scaled(300)
     # Through each node in turn, so that the share of forwarded requests doesn't depend on where the leaders are.

@@ -61,6 +61,7 @@ package enum DatabaseCommands {
             PartitionFlush.removeAllButNames(from: &keyspace, now: context.now)
         } else {
             keyspace.removeAll()
+            keyspace.flushedAt = context.now
         }
         reply.ok()
     }

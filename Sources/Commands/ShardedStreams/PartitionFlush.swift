@@ -126,6 +126,7 @@ package enum PartitionFlush {
             kept.append((key, [UInt8](copying: keyspace.bytes(at: place)), place.deadline))
         }
         keyspace.removeAll()
+        keyspace.flushedAt = now
         let areHeard = exchange(&keyspace.changes.areHeard, with: false)
         for (key, layout, deadline) in kept {
             var place = keyspace.locate(key.span, now: now)

@@ -9,6 +9,8 @@ package struct KeyLoanRequest {
     package static var byteLimit: Int { 256 << 20 }
     /// The most keys that one request may borrow.
     package static var keyLimit: Int { 100_000 }
+    /// How long a flush may keep requests across shards waiting, so that none sees it on only some shards.
+    package static var flushHoldMilliseconds: Int { 2000 }
 
     package let step: KeyLoanStep
     /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,

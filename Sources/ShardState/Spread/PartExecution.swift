@@ -59,6 +59,9 @@ struct PartExecution {
         }
         guard let transactions = try? ShippedTransaction.all(in: payload) else { throw .syntax }
         if step == .peek {
+            // Other shards may not be flushed yet. Only the home shard knows whether the flush still has its hold.
+            let holdEnd = database.keyspace.flushedAt + Int64(KeyLoanRequest.flushHoldMilliseconds)
+            guard context.present >= holdEnd else { throw .loanRefusal("has just been flushed") }
             var votes = try vote(
                 on: transactions, in: payload, mayWrite: false, &context, &executor)
             votes.removalMark = database.keyspace.markRemovals(seed: context.seed)
