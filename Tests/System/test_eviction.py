@@ -558,6 +558,9 @@ def backup():
         with cluster(1, SETTINGS) as nodes:
             configure(nodes, LFU, LIMIT // 2)
             done = attempt(nodes, "restore", place / "backup")
+            assert done.returncode != 0 and "nothing was restored" in done.stderr, done.stderr
+            assert contents(nodes)[:2] == ([], [])
+            done = attempt(nodes, "restore", place / "backup", "--skip-memory-check")
             assert done.returncode != 0 and "OOM" in done.stderr, done.stderr
             # The policy is back in force, and frees only its margin below the limit.
             assert LFU.encode() in contents(nodes)[2]
