@@ -274,6 +274,9 @@ def test_a_prompt_writer_passes_a_long_line_of_stalled_ones(server):
     set_budget(writer, 4 * MIB)
     evicted = writer.info("evicted_clients")
     crowd = [server.connect() for _ in range(4 * CROWD)]
+    # A connection that is still in the listener's backlog would join the line behind the writer.
+    for client in crowd:
+        client.ask("PING")
     for client in crowd:
         client.send_raw(request(["SET", "upload", bytes(200_000)])[:30_000])
     writer.ok("SET", "document", bytes(300_000))
