@@ -144,7 +144,7 @@ import Topology
             $0.seeds = isOwnSeed ? [$0.address] : []
         }
         world.run(milliseconds: 5000)
-        expect(world.obstacle(0)?.text.contains("a seed of existing cluster"), equals: true)
+        expect(world.obstacle(0)?.text.contains("a member of existing cluster"), equals: true)
         for index in 1...2 { world.crash(index, downMilliseconds: 3_600_000) }
         world.run(milliseconds: 10_000)
         expect(world.obstacle(0)?.remedy?.contains("martlet cluster init"), equals: true)
