@@ -102,7 +102,8 @@ def sides_of(row: str, ports: dict[str, int], options: Options, stack: contextli
     if row == WRITE:
         return {"floor": floor(stack)} | {side: functools.partial(write_time, port, scaled(2000)) for side, port in ports.items()}
     if row == POLL:
-        return {side: functools.partial(poll_time, port, scaled(10_000)) for side, port in ports.items()}
+        # redis-benchmark reports an infinite rate for a run of less than a millisecond.
+        return {side: functools.partial(poll_time, port, max(1000, scaled(10_000))) for side, port in ports.items()}
     if row in WAITING_LIBRARIES and (valkey := peers.newest("Valkey", valkey_servers.PROGRAM)):
         ports = ports | {REPLICATED: stack.enter_context(valkey_servers.running(peers.ALWAYS, 2, valkey.path))[0]}
     return {side: job_queue(row, side, port, scaled(LIBRARIES[row].job_count), stack) for side, port in ports.items()}
