@@ -43,8 +43,9 @@ def joined(nodes, number):
     try:
         report = wait_until(lambda: topology(made), 30, f"node {number} answers")
         made["id"] = report["node"]
-        wait_until(lambda: any(node["id"] == made["id"] and node["role"] != "joining"
-                               for node in topology(nodes.nodes[0])["nodes"]), 30, "the node has joined")
+        # The new node gets the metadata last, and refuses commands until then.
+        wait_until(lambda: all(any(node["id"] == made["id"] and node["role"] != "joining" for node in topology(viewer)["nodes"])
+                               for viewer in (nodes.nodes[0], made)), 30, "the node has joined")
         yield made
     finally:
         end_process(process)
