@@ -171,6 +171,20 @@ def test_nodes_without_seeds_find_each_other_and_never_bootstrap_alone(nodes):
     first.wait_for("run martlet cluster join 127.0.1.")
 
 
+def test_a_node_that_returns_empty_at_once_replaces_its_former_identity(nodes):
+    first, second, third = nodes
+    for node in nodes:
+        node.start(RECIPE)
+    first.cluster("init")
+    second.cluster("join", first.peer)
+    third.cluster("join", first.peer)
+    third.lose_volume()
+    third.start(RECIPE)
+    assert "has three replicas" in third.cluster("join", first.peer)
+    report = json.loads(third.cluster("status", "--json"))
+    assert [node["id"] for node in report["nodes"] if node["peer"] == third.peer] == [report["node"]], report["nodes"]
+
+
 def test_mistakes_are_named_and_change_nothing(nodes):
     first, second, third = nodes
     start_alone(first)

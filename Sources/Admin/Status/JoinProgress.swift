@@ -26,8 +26,12 @@ package enum JoinProgress: Equatable {
         let leaving = (report.leaving ?? []).map(\.node)
         let staying = report.nodes.filter { !leaving.contains($0.id) && $0.role != "joining" }
         let absent = staying.filter { !$0.isAlive }
-        if let former = absent.first(where: { $0.peer == own.peer }) {
-            self = .succeeds(former.id)
+        if let former = staying.first(where: { $0.peer == own.peer && $0.id != own.id }) {
+            // After a quick restart, gossip has not yet noticed that the former identity is gone.
+            self =
+                former.isAlive
+                ? .blocked("\(former.label) has this node's peer address, and still seems alive")
+                : .succeeds(former.id)
         } else if report.cluster.replicas < Self.replicaCount {
             self = .blocked(
                 "the cluster was bootstrapped with cluster.replicas = \(report.cluster.replicas), which can't be changed"
