@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from .catalog import Catalog, Check, Tier
 from .scheduler import Mode
 
-SLICE_COUNT = 9
+SLICE_COUNT = 10
 # For a whole run with its builds, by the table of costs.
 LIMIT_CPU_SECONDS = 3800
 # Changed checks may exceed that limit up to this one. Beyond it, a machine of half the speed would need over 80 minutes.
