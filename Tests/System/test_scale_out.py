@@ -138,6 +138,10 @@ class Scenario:
         def ask() -> Any:
             self.load.check()
             report = json.loads(martlet("cluster", "prefixes", self.admin, "--json", "--seconds", "2"))
+            # Two caches mostly use transactions and scripts, so the advice warns of their cost. They are spread all the same.
+            costly = [row["prefix"].removesuffix("*") for row in report["prefixes"] if "would cost" in row["reason"]]
+            report["command"] = report.get("command", "martlet spread") + "".join(f" --add {shlex.quote(prefix)}" for prefix in costly)
+            report["add"] = sorted(report["add"] + costly)
             # A stalled machine can leave a cache without a sampled request.
             return all(key.startswith(tuple(report["add"])) for key in SPREAD_KEYS) and report
         report = harness.wait_until(ask, 10, lambda: "the caches are advised:\n" + martlet("cluster", "prefixes", self.admin))

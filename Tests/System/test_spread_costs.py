@@ -84,11 +84,11 @@ def test_the_advice_weighs_the_width_of_atomic_requests(node):
 
 
 def test_the_advice_counts_the_values_that_would_be_borrowed(node):
-    """A transaction borrows nothing, unless it has a script or a command on several slots."""
+    """A transaction borrows nothing, unless it has a script or a command on several slots that can't be split by key."""
     requests = {
-        "plain:": [("MULTI",), ("STRLEN", "plain:large"), ("GET", "plain:1"), ("EXEC",)],
+        "plain:": [("MULTI",), ("STRLEN", "plain:large"), ("MGET", "plain:1", "plain:2"), ("EXEC",)],
         "script:": [("EVAL", "return 1", 2, "script:large", "script:1")],
-        "several:": [("MULTI",), ("STRLEN", "several:large"), ("MGET", "several:1", "several:2"), ("EXEC",)],
+        "several:": [("MULTI",), ("STRLEN", "several:large"), ("LCS", "several:1", "several:2"), ("EXEC",)],
         "small:": [("EVAL", "return 1", 2, "small:1", "small:2")]}
     with connect(node) as client:
         fill(client, *requests)

@@ -18,7 +18,7 @@ package struct SampledKeys: Sendable {
     private(set) var patterns = RefusableRequests()
     /// How many keys its commands name, counting repetitions.
     private(set) var useCount = 0
-    /// Whether one of its commands is a script, or has keys in several hash slots.
+    /// Whether one of its commands is a script, or has keys in several hash slots and can't be split by key.
     private(set) var needsLoan = false
     /// How many leading bytes the last dropped name shared with another. No two kept names share more.
     private var droppedLength = Int.max
@@ -36,7 +36,7 @@ package struct SampledKeys: Sendable {
         let step = 1 + indices.count / Self.argumentLimit
         for position in stride(from: 0, to: indices.count, by: step) {
             add(request[indices[position]])
-            if position > 0, !needsLoan {
+            if position > 0, !needsLoan, command.splitting == nil {
                 needsLoan =
                     SlotID(key: request[indices[position]]) != SlotID(key: request[indices[0]])
             }
