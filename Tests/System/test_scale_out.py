@@ -150,7 +150,12 @@ class Scenario:
 
     def move(self, words: list[str], goal: dict[str, list[str]] | None) -> None:
         martlet(*words, f"--connect=127.0.0.1:{self.nodes.nodes[0]['cluster_port']}", "--detach")
-        self.wait(lambda: self.topology().get("spread") == goal, "the keys have moved", victims=9)
+        self.wait(lambda: self.rules() == goal, "the keys have moved", victims=9)
+
+    def rules(self) -> dict[str, Any] | None:
+        """The rules, and the progress of their move."""
+        spread = self.topology().get("spread")
+        return spread and {name: value for name, value in spread.items() if name != "costs"}
 
     def shards_with_keys(self) -> list[bool]:
         return [shard["keys"] > 0 for shard in self.topology()["shards"]]
