@@ -400,8 +400,11 @@ package struct Workload: Sendable {
             select(partitions[partition].database, client, &bytes)
             let names = partitions[partition].names
             if hasSpreadKeys {
-                let fitsScript = SpreadRequest.fitsScript(
-                    operation, after: partitions[partition].history, now: now)
+                // Random commands can build a value of 100 kB. With parts of a few hundred bytes, a script needs seconds to borrow it.
+                let fitsScript =
+                    partitions[partition].kind != .anything
+                    && SpreadRequest.fitsScript(
+                        operation, after: partitions[partition].history, now: now)
                 attempt.request = SpreadRequest(
                     operation, names: names, fitsScript: fitsScript, isBare: attempt.isBare,
                     &generator)
