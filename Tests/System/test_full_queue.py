@@ -217,7 +217,10 @@ def test_a_library_name_does_not_admit_producers(client, key):
 @pytest.mark.parametrize("key", ["schedule", "bull:jobs:delayed", "bull:jobs:prioritized", "rq:scheduled:default", "arq:queue"])
 def test_a_sorted_set_of_jobs_is_a_queue(client, key):
     def schedule():
-        return "ZADD", key, 1, f"{next(NUMBERS)}{JOB}"
+        # Until its next count, a node judges a write by its size, and such a member takes 1.4 times its own. Naming it twice
+        # keeps a burst from passing the limit by an amount that depends on the machine's speed.
+        number = next(NUMBERS)
+        return "ZADD", key, *(number, f"{number}{JOB}") * 2
 
     fill(client, schedule, LIMIT)
     exceed(client)
