@@ -18,6 +18,8 @@ package struct SpreadEditor {
         /// By the home shard's present leader.
         package let movedCount: Int
         package let obstacle: String?
+        /// That leader's term; `nil` from a node of 0.4.0.
+        package let term: Int64?
         /// The prefixes that search indexes cover.
         fileprivate var indexed: [(index: [UInt8], prefix: [UInt8])] = []
 
@@ -231,7 +233,8 @@ package struct SpreadEditor {
         else { throw ClusterCaller.unexpected(reply, to: "SPREAD.CHECK") }
         var status = Status(
             rules: own, lastSlot: Int(last), movedCount: Int(count),
-            obstacle: obstacle.isEmpty ? nil : obstacle)
+            obstacle: obstacle.isEmpty ? nil : obstacle,
+            term: parts.count > 5 ? parts[5].number.map { Int64($0) } : nil)
         let words = parts.count > 4 ? parts[4].elements ?? [] : []
         for position in stride(from: 1, to: words.count, by: 2) {
             guard case .bulk(let index) = words[position - 1],

@@ -52,7 +52,7 @@ struct SpreadCommand: ParsableCommand {
         }
         let report = { (status: SpreadEditor.Status) in
             notice.cancel()
-            tally.add(status.movedCount, isUndoing: status.isCancelled)
+            tally.add(status.movedCount, term: status.term, isUndoing: status.isCancelled)
             show(status)
         }
         guard

@@ -5,6 +5,7 @@ import datetime
 import itertools
 import json
 import re
+import signal
 import subprocess
 
 import harness
@@ -285,25 +286,32 @@ def test_keys_survive_splits_and_restarts():
 def test_the_count_of_moved_keys_survives_a_leader_change():
     with harness.cluster(1, SETTINGS) as nodes:
         spread(nodes, "--add", "other:")
-        client_of(nodes).mset({f"cache:{number}": "x" * 1000 for number in range(2000)})
+        client_of(nodes).mset({f"cache:{number}": "x" * 1000 for number in range(12_000)})
         # The move stalls once a destination has used up its part of the quota.
         configure(nodes, "maxmemory-databases", "0:noeviction:2mb")
         command = subprocess.Popen([MARTLET, "spread", connect(nodes), "--add", "cache:"], stderr=subprocess.PIPE, text=True)
         try:
-            def progress():
-                line = command.stderr.readline()
-                return int(re.search(r"(\d+) keys? so far", line)[1]), line
+            def progress(text):
+                """The count in the next line with this text. A line comes every second."""
+                for line in itertools.islice(command.stderr, 60):
+                    if text in line:
+                        return int(re.search(r"(\d+) keys? so far", line)[1])
+                pytest.fail(f"no line says {text!r}")
 
-            while "waiting" not in (before := progress())[1]:
-                pass
-            assert before[0] > 0
+            before = progress("waiting")
+            assert before > 0
+            # The command's next answer comes from a leader that has already moved more keys than its predecessor.
+            command.send_signal(signal.SIGSTOP)
             nodes.restart(1)
-            while "at least" not in (after := progress())[1]:
-                assert after[0] >= before[0], after
-            assert before[0] <= after[0] < 2000
+            nodes.wait_ready()
+            configure(nodes, "maxmemory-databases", "0:noeviction:16mb")
+            wait_until(lambda: sum(key_counts(nodes)[1:]) > 2 * before, 30, lambda: f"more keys have moved: {key_counts(nodes)}")
+            command.send_signal(signal.SIGCONT)
+            assert 2 * before < progress("at least") < 12_000
             assert "so far" not in martlet("spread", connect(nodes))
             configure(nodes, "maxmemory-databases", "")
             command.communicate(timeout=300)
             assert command.returncode == 0
         finally:
+            command.send_signal(signal.SIGCONT)
             harness.end_process(command)

@@ -102,7 +102,8 @@ extension LoopCore {
                         request, machine, at: location.slot, into: &$0.connections.writer)
                 } else {
                     SpreadCommand.check(
-                        machine, at: location.slot, mover, into: &$0.connections.writer)
+                        machine, at: location.slot, mover, term: view.term,
+                        into: &$0.connections.writer)
                 }
             }
         }

@@ -12,9 +12,10 @@ enum SpreadCommand {
     /// Answers with the shard's rules and the end of the slot's range. From the home shard, the count of moved keys, a move's
     /// obstacle, and pairs of an index and a prefix that it covers follow.
     static func check(
-        _ machine: StateMachine, at slot: SlotID, _ mover: KeyMover?, into reply: inout ReplyWriter
+        _ machine: StateMachine, at slot: SlotID, _ mover: KeyMover?, term: Term,
+        into reply: inout ReplyWriter
     ) {
-        reply.array(5)
+        reply.array(6)
         reply.bulk(machine.spreadRules.text)
         reply.integer(Int(machine.slots.lastSlot(ofRangeWith: slot).rawValue))
         reply.integer(mover?.movedCount ?? 0)
@@ -25,6 +26,7 @@ enum SpreadCommand {
             reply.bulk(index)
             reply.bulk(prefix)
         }
+        reply.integer(Int(clamping: term.rawValue))
     }
 
     /// Answers with the next cursor, the end of the slot's range, and for each of the prefixes, which spaces separate, the bits
