@@ -175,6 +175,8 @@ struct ShardReader {
             } else if isBehindFirstBlock {
                 // A restored stream reports the events that were still on their way as a gap.
                 if blocks.pending[block.lowerBound] == CaptureOutbox.blockMark { continue }
+                // The shard that sends a staged value still has it.
+                if blocks.pending[block.lowerBound] == StagedValues.blockMark { continue }
                 guard let database = DatabaseID(rawValue: blocks.pending[block.lowerBound]) else {
                     throw corrupt("database")
                 }

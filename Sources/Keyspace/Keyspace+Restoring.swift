@@ -192,12 +192,15 @@ extension Keyspace {
         guard let entry = value.decoder.keyspace.take(key) else {
             throw DecodingFailure(what: "key", offset: 0)
         }
-        if entry.era != era {
-            // A snapshot has begun since the first part came. It doesn't have this value.
-            entry.era = era
-            if entry.type == .hash, !entry.isCompact { entry.fields.wroteAll(era: era) }
-        }
+        adoptEra(of: entry)
         return entry
+    }
+
+    /// Keeps a value that was built aside out of a snapshot that has begun since its first part came.
+    func adoptEra(of entry: Entry) {
+        guard entry.era != era else { return }
+        entry.era = era
+        if entry.type == .hash, !entry.isCompact { entry.fields.wroteAll(era: era) }
     }
 
     /// Builds a value aside, and gives it to a key only once it is whole.

@@ -46,16 +46,45 @@ extension Keyspace {
             * (entry.type == .list ? 7 : 16) + entry.memberDeadlineByteCount
     }
 
+    /// A byte is copied into a reply, the log, the followers' frames and the value.
+    package static var transferWorkOfByte: Int { 8 }
+
+    /// What it takes to send and store the entry, in the unit of a command's work; 0 without an entry.
+    package func transferWork(at place: borrowing Place) -> Int {
+        check(place)
+        guard let entry = place.entry else { return 0 }
+        return Self.transferWork(
+            of: entry.type, elementCount: entry.size.elementCount,
+            byteCount: Self.transferredByteCount(of: entry))
+    }
+
+    static func transferWork(of type: ValueType, elementCount: Int, byteCount: Int) -> Int {
+        byteCount * transferWorkOfByte + elementCount * type.copiedElementByteCount
+    }
+
+    /// The fields up to the type, for an entry whose value follows in ``ValueSlice``s. It must exist.
+    package func encodeTransferHeader(at place: borrowing Place) -> [UInt8] {
+        check(place)
+        guard let entry = place.entry else { preconditionFailure("a transfer without an entry") }
+        var output: [UInt8] = []
+        appendTransferHeader(of: entry, now: place.now, to: &output)
+        return output
+    }
+
+    private func appendTransferHeader(of entry: Entry, now: Int64, to output: inout [UInt8]) {
+        output.append(littleEndian: now)
+        output.append(littleEndian: use(of: entry).word)
+        output.append(littleEndian: entry.deadline)
+        output.append(entry.type.rawValue | (entry.isMarked ? SnapshotRecord.markBit : 0))
+    }
+
     /// Encodes an entry, which must exist, without its key and version. A snapshot in progress is not affected.
     package func encodeForTransfer(at place: borrowing Place) -> [UInt8] {
         check(place)
         guard let entry = place.entry else { preconditionFailure("a transfer without an entry") }
         var output: [UInt8] = []
         output.reserveCapacity(Self.transferredByteCount(of: entry))
-        output.append(littleEndian: place.now)
-        output.append(littleEndian: use(of: entry).word)
-        output.append(littleEndian: entry.deadline)
-        output.append(entry.type.rawValue | (entry.isMarked ? SnapshotRecord.markBit : 0))
+        appendTransferHeader(of: entry, now: place.now, to: &output)
         entry.mark?.encode(into: &output)
         switch entry.type {
         case .string, .json, .lock, .rate, .once, .sharding, .index:
@@ -92,35 +121,9 @@ extension Keyspace {
     package mutating func receiveTransfer(
         _ bytes: [UInt8], as key: Span<UInt8>, shift: Int64, now: Int64
     ) throws(DecodingFailure) {
-        /// Keeps idle times, acknowledgement timeouts, backoffs and the rate limit. A delivery time of 0 is no time.
-        func shiftTimes(of group: inout StreamGroup) {
-            func shifted(_ time: Int64) -> Int64 {
-                time <= 0 || time > StreamGroup.latestTime ? time : max(1, time + shift)
-            }
-            var pending: [(id: StreamID, entry: PendingEntry)] = []
-            group.pendingEntries.forEach(in: .first ... .last) { key, payload in
-                pending.append(
-                    (StreamID(key), StoredPendingEntry(trusted: payload, StreamID(key)).entry))
-                return true
-            }
-            for (id, var entry) in pending
-            where entry.deliveryTime > 0
-                && (entry.consumer.map { !group.consumers[$0].value.isLeaving } ?? true)
-            {
-                entry.deliveryTime = shifted(entry.deliveryTime)
-                group.replace(id, with: entry)
-            }
-            guard group.isQueue else { return }
-            group.queue.value.present = shifted(group.queue.value.present)
-            group.queue.value.resumption = shifted(group.queue.value.resumption)
-            if let rate = group.queue.value.deliveries.shifted(by: shift) {
-                group.queue.value.deliveries = rate
-            }
-        }
-
         var reader = ByteReader(bytes)
         let header = try TransferHeader(reading: &reader)
-        let (use, deadline, type) = (header.use, header.deadline, header.type)
+        let type = header.type
         let clock = ClockShift(milliseconds: shift, sourceTime: header.sourceTime, targetTime: now)
         let entry: Entry
         if type.isBytes {
@@ -142,22 +145,71 @@ extension Keyspace {
             entry.mark = mark
         } else {
             entry = try decodeRecord(of: type, bytes, from: reader.offset, as: key)
-            if type == .hash { convertFieldDeadlines(of: entry, by: clock) }
-            if entry.hasMemberDeadlines, shift != 0 || clock.sourceTime > now {
+        }
+        store(entry, as: key, header, by: clock)
+    }
+
+    /// Like ``receiveTransfer(_:as:shift:now:)``, for a value that has come in slices.
+    ///
+    /// `bytes` are from ``encodeTransferHeader(at:)``.
+    package mutating func receiveTransfer(
+        _ bytes: [UInt8], staged: inout StagedValue, as key: Span<UInt8>, shift: Int64, now: Int64
+    ) throws(DecodingFailure) {
+        var reader = ByteReader(bytes)
+        let header = try TransferHeader(reading: &reader)
+        let clock = ClockShift(milliseconds: shift, sourceTime: header.sourceTime, targetTime: now)
+        let entry = try staged.takeEntry(named: key, for: self)
+        if let mark = entry.mark { entry.mark = clock.convert(mark) }
+        store(entry, as: key, header, by: clock)
+    }
+
+    /// Converts the times of the entry and its elements, and replaces the entry of `key` with it.
+    private mutating func store(
+        _ entry: Entry, as key: Span<UInt8>, _ header: TransferHeader, by clock: ClockShift
+    ) {
+        if clock.milliseconds != 0 || clock.sourceTime > clock.targetTime {
+            if entry.type == .hash { convertFieldDeadlines(of: entry, by: clock) }
+            if entry.hasMemberDeadlines {
                 entry.collection.deadlines = Box(
                     entry.collection.deadlines.value.copy(converting: clock.convert))
             }
-            if type == .stream, shift != 0, entry.stream.groupCount > 0 {
-                for number in 0..<entry.stream.groupCount {
-                    shiftTimes(of: &entry.stream[group: number])
-                }
-                entry.stream.parts.value.findGroupsDue()
-            }
         }
-        entry.deadline = clock.convert(deadline)
-        var place = locate(key, now: now)
+        if entry.type == .stream, clock.milliseconds != 0, entry.stream.groupCount > 0 {
+            for number in 0..<entry.stream.groupCount {
+                shiftTimes(of: &entry.stream[group: number], by: clock.milliseconds)
+            }
+            entry.stream.parts.value.findGroupsDue()
+        }
+        entry.deadline = clock.convert(header.deadline)
+        var place = locate(key, now: clock.targetTime)
         put(entry, at: &place)
-        entry.use = use
+        entry.use = header.use
+    }
+
+    /// Keeps idle times, acknowledgement timeouts, backoffs and the rate limit. A delivery time of 0 is no time.
+    private func shiftTimes(of group: inout StreamGroup, by shift: Int64) {
+        func shifted(_ time: Int64) -> Int64 {
+            time <= 0 || time > StreamGroup.latestTime ? time : max(1, time + shift)
+        }
+        var pending: [(id: StreamID, entry: PendingEntry)] = []
+        group.pendingEntries.forEach(in: .first ... .last) { key, payload in
+            pending.append(
+                (StreamID(key), StoredPendingEntry(trusted: payload, StreamID(key)).entry))
+            return true
+        }
+        for (id, var entry) in pending
+        where entry.deliveryTime > 0
+            && (entry.consumer.map { !group.consumers[$0].value.isLeaving } ?? true)
+        {
+            entry.deliveryTime = shifted(entry.deliveryTime)
+            group.replace(id, with: entry)
+        }
+        guard group.isQueue else { return }
+        group.queue.value.present = shifted(group.queue.value.present)
+        group.queue.value.resumption = shifted(group.queue.value.resumption)
+        if let rate = group.queue.value.deliveries.shifted(by: shift) {
+            group.queue.value.deliveries = rate
+        }
     }
 
     /// Returns an entry that is in no table.

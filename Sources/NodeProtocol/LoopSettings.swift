@@ -65,6 +65,8 @@ package struct LoopSettings: Sendable {
     package var turnWorkByteCount = 4 << 20
     /// The ``CommandReport/work`` after which a request continues on a worker thread.
     package var inlineWork = ExecutionContext.standardInlineWork
+    /// The work of one slice of a large value that changes shards.
+    package var loanSliceWork = ExecutionContext.standardInlineWork / 2
     /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
     package var processByteLimit: Int?
     /// For the simulator: a fixed allowance of scripts in bytes, instead of one by free memory.

@@ -155,6 +155,8 @@ package enum FeatureVersion {
     package static let idleFromZero: UInt16 = 16
     /// A lock's leases stand still while it travels between shards.
     package static let pausedLeases: UInt16 = 16
+    /// Large values change shards in slices, which snapshots keep until the last one.
+    package static let slicedLoans: UInt16 = 16
     /// Followers take read batches in the format of those for spread keys.
     package static let followerBatches: UInt16 = 16
     /// `SHUTDOWN`, which scripts must not know earlier.

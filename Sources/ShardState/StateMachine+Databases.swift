@@ -119,9 +119,8 @@ extension StateMachine {
             local?.changeCountAtSnapshot = changeCount
             local?.replayWork = 0
             beginWalk(missesChangedKeys: missesChangedKeys)
-            if captureOutbox.byteCount > 0, fault != .snapshotMissesEvents {
-                outboxSnapshot.walk = CaptureOutbox.Walk(captureOutbox)
-            }
+            if fault != .snapshotMissesEvents { sideWalk.begin(with: captureOutbox) }
+            if fault != .snapshotMissesLedger { sideWalk.begin(with: ledger.staged) }
         }
         return snapshotHead(missesParts: missesParts)
     }
@@ -136,7 +135,7 @@ extension StateMachine {
     }
 
     package var isSnapshotUnderWay: Bool {
-        keyspace.isSnapshotUnderWay || outboxSnapshot.walk != nil
+        keyspace.isSnapshotUnderWay || sideWalk.isUnderWay
             || numberedDatabases.contains { $0.keyspace.isSnapshotUnderWay }
     }
 
@@ -149,11 +148,7 @@ extension StateMachine {
             hasWalkOverflowed = true
         }
         mayHaveGarbage = true
-        if let block = outboxSnapshot.walk?.nextBlock(byteBudget: byteBudget) {
-            outboxSnapshot.blocks.append(block)
-            return false
-        }
-        outboxSnapshot.walk = nil
+        if sideWalk.writeBlock(byteBudget: byteBudget) { return false }
         if keyspace.isSnapshotUnderWay {
             _ = keyspace.continueSnapshot(byteBudget: byteBudget)
         } else {
@@ -165,16 +160,16 @@ extension StateMachine {
     }
 
     package var snapshotOutputByteCount: Int {
-        let queued = outboxSnapshot.blocks.reduce(0) { $0 + $1.count }
+        let queued = sideWalk.outputByteCount
         return numberedDatabases.reduce(keyspace.snapshotOutputByteCount + queued) {
             $0 + $1.keyspace.snapshotOutputByteCount
         }
     }
 
     /// Hands out what was written since the last call: blocks, each with the raw value of a database followed
-    /// by records of it, or with items of the ``CaptureOutbox``.
+    /// by records of it, or those of the ``SideWalk``.
     package func takeSnapshotBlocks() -> [[UInt8]] {
-        var blocks = exchange(&outboxSnapshot.blocks, with: [])
+        var blocks = sideWalk.takeBlocks()
         func add(_ records: consuming [UInt8], of database: DatabaseID) {
             records.insert(database.rawValue, at: 0)
             blocks.append(records)

@@ -14,8 +14,7 @@ package final class StateMachine: ReplicatedState {
     package var writtenByteCount = 0
     /// Whether the present walk has lost output (``Keyspace/takeSnapshotOverflow()``).
     package var hasWalkOverflowed = false
-    /// The outbox's part of the snapshot under way: what is left to write, and the blocks that are not taken yet.
-    var outboxSnapshot: (walk: CaptureOutbox.Walk?, blocks: [[UInt8]]) = (nil, [])
+    var sideWalk = SideWalk()
     /// Memory for what the ``requestInParts`` will store.
     var spare = SpareBlock()
     /// Up to which size hashes are kept in one block, in every database.
@@ -63,7 +62,7 @@ package final class StateMachine: ReplicatedState {
     package func install(_ reader: SnapshotFileReader) {
         dropHeir()
         load(reader)
-        outboxSnapshot = (nil, [])
+        sideWalk = SideWalk()
         mayHaveGarbage = true
         (isLoading, isReady) = (false, true)
     }
@@ -78,7 +77,7 @@ package final class StateMachine: ReplicatedState {
     private func clear() {
         dropHeir()
         removeAll()
-        outboxSnapshot = (nil, [])
+        sideWalk = SideWalk()
         mayHaveGarbage = true
     }
 

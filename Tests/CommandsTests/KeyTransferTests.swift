@@ -19,7 +19,8 @@ import Testing
     ]
     private static let values: [[String]] =
         timed + [
-            ["SET k \(long)"], ["HSET k a 1"], ["HSET k a \(long) \(pairs)"],
+            ["SET k \(long)"], ["HSET k a 1"], ["HSET k a 1 b 2 c 3"],
+            ["HSET k a \(long) \(pairs)"],
             ["RPUSH k \(long) \(pairs)"], ["SADD k 1 a"], ["SADD k \(pairs)"], ["ZADD k 1.5 a"],
             ["ZADD k \(pairs)"], ["XADD k * a \(long)"],
             [
@@ -41,6 +42,50 @@ import Testing
         expect(target.size, equals: source.size)
         expect(source.size, atLeast: source.encoded.count)
         expect(target.storedVersion, equals: 77)
+    }
+
+    @Test(
+        "slices give the same value as one transfer", arguments: values.indices, [1, 5000, 1 << 20])
+    func slices(index: Int, work: Int) throws {
+        let source = CommandRunner(after: Self.values[index])
+        guard source.maySlice else { return }
+        var whole = CommandRunner(after: [])
+        var sliced = CommandRunner(after: ["SET k old"])
+        try whole.receive(source.encoded, shift: 77)
+        var staged = StagedValue()
+        for slice in try source.slices(work: work) {
+            try require(staged.isContinued(by: slice))
+            staged.append(slice)
+            try staged.decode(for: sliced.keyspace)
+        }
+        expect(staged.isComplete(version: try require(source.storedVersion)))
+        let before = sliced.hash
+        sliced.keyspace.beginSnapshot()
+        try sliced.receive(source.header, staged: &staged, shift: 77)
+        expect(sliced.hash, equals: whole.hash)
+        expect(sliced.encoded, equals: whole.encoded)
+        expect(sliced.counts, equals: whole.counts)
+        expect(try sliced.finishSnapshot(), equals: before)
+    }
+
+    @Test("replicas with different encodings cut the same slices", arguments: values.indices)
+    func slicesOfReplicas(index: Int) throws {
+        let source = CommandRunner(after: Self.values[index])
+        guard source.maySlice else { return }
+        var first = CommandRunner(after: [])
+        var second = CommandRunner(after: [])
+        second.keyspace.compactLimits = CompactLimits(fieldCount: 0)
+        try first.receive(source.encoded)
+        try second.receive(source.encoded)
+        expect(
+            try first.slices(work: 1).map(\.bytes), equals: try second.slices(work: 1).map(\.bytes))
+    }
+
+    @Test func aSliceIsBoundedByItsWork() throws {
+        let slices = try CommandRunner(after: ["ZADD k \(Self.pairs)"]).slices(work: 16_000)
+        expect(slices.count, atLeast: 50)
+        expect(try require(slices.map(\.work).max()), atMost: 18_000)
+        expect(!StagedValue().isContinued(by: slices[1]))
     }
 
     @Test("opposite shifts restore a value", arguments: values.indices)
@@ -188,6 +233,25 @@ extension CommandRunner {
             keyspace.shownKeyCount, keyspace.expiringKeyCount,
             keyspace.evictableCount(by: .volatileTTL),
         ]
+    }
+
+    fileprivate var maySlice: Bool { keyspace.maySlice(at: place()) }
+    fileprivate var header: [UInt8] { keyspace.encodeTransferHeader(at: place()) }
+
+    fileprivate func slices(work: Int) throws -> [ValueSlice] {
+        var slices: [ValueSlice] = []
+        while let position = slices.isEmpty ? .start : slices[slices.count - 1].next {
+            let bytes = keyspace.encodeSlice(at: place(), from: position, work: work)
+            slices.append(try ValueSlice(decoding: try require(bytes)))
+        }
+        return slices
+    }
+
+    fileprivate mutating func receive(_ header: [UInt8], staged: inout StagedValue, shift: Int64)
+        throws
+    {
+        let key = Self.key
+        try keyspace.receiveTransfer(header, staged: &staged, as: key.span, shift: shift, now: now)
     }
 
     fileprivate mutating func receive(_ bytes: [UInt8], shift: Int64 = 0) throws {

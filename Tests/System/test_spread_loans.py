@@ -292,6 +292,54 @@ def test_large_values_travel_in_pages(client):
     assert client.eval("return redis.call('mget', unpack(KEYS))", len(NAMES), *NAMES) == list(values.values()) == client.mget(NAMES)
 
 
+def fill_large_values(client, prefix, count):
+    """One value of each type that takes several slices. Returns a function that reads them all."""
+    batches = [range(first, first + 1000) for first in range(0, count, 1000)]
+    with client.pipeline(transaction=False) as pipeline:
+        pipeline.set(f"{prefix}string", "".join(map(str, range(count * 20))), ex=9999)
+        pipeline.execute_command("JSON.SET", f"{prefix}json", "$", str([f"item {number}" for number in range(count * 5)]).replace("'", '"'))
+        for batch in batches:
+            pipeline.hset(f"{prefix}hash", mapping={number: "v" * 20 for number in batch})
+            pipeline.rpush(f"{prefix}list", *(f"{number:040}" for number in batch))
+            pipeline.sadd(f"{prefix}set", *batch).zadd(f"{prefix}zset", {number: number % 7 for number in batch})
+            for number in batch:
+                pipeline.xadd(f"{prefix}stream", {"job": f"{number:040}"}, id=number + 1)
+        pipeline.execute_command("HEXPIRE", f"{prefix}hash", 9999, "FIELDS", 1, count - 1)
+        pipeline.execute_command("SEXPIRE", f"{prefix}set", 9999, "MEMBERS", 1, 5)
+        pipeline.xgroup_create(f"{prefix}stream", "workers", 0).xreadgroup("workers", "one", {f"{prefix}stream": ">"}, count // 2)
+        pipeline.execute()
+
+    def read():
+        reads = ("GET {}string", "JSON.GET {}json", "HGETALL {}hash", "LRANGE {}list 0 -1", "SMEMBERS {}set", "ZRANGE {}zset 0 -1 WITHSCORES",
+                 "XRANGE {}stream - +", "XPENDING {}stream workers", f"HEXPIRE {{}}hash 9999 XX FIELDS 2 0 {count - 1}",
+                 "SEXPIRE {}set 9999 XX MEMBERS 2 4 5", "EXPIRE {}string 9999 XX")
+        return [hash(str(client.execute_command(*line.format(prefix).split()))) for line in reads]
+
+    return read
+
+
+def test_large_values_move_and_are_borrowed_in_slices():
+    names = [f"new:{kind}" for kind in ("string", "json", "hash", "list", "set", "zset", "stream")]
+    with harness.cluster(3, (*SETTINGS[1:], "raft.election-timeout=1s", "journal.snapshot-after=2mb", "raft.state-check=1s")) as nodes:
+        client = client_of(nodes)
+        read = fill_large_values(client, "new:", 25_000)
+        before = read()
+        spread(nodes, "--add", "new:")
+        wait_until(lambda: key_counts(nodes)[0] < len(names), 30, "keys have left the home shard")
+        assert read() == before
+        assert client.eval("for _, key in ipairs(KEYS) do redis.call('RENAME', key, key .. '~') redis.call('RENAME', key .. '~', key) end "
+                           "return #KEYS", len(names), *names) == len(names)
+        assert read() == before
+        martlet("spread", connect(nodes), "--remove", "new:", "--detach")
+        wait_until(lambda: "moving: 0 %" not in martlet("spread", connect(nodes)), 60, "keys are moving")
+        for number in (2, 3):
+            nodes.kill(number)
+        nodes.start()
+        nodes.wait_ready(60)
+        wait_until(lambda: "moving" not in martlet("spread", connect(nodes)), 120, "the move is done")
+        assert read() == before and sorted(client.keys()) == sorted(names)
+
+
 def test_a_transaction_respects_the_quota_of_other_shards(nodes, client):
     configure(nodes, "maxmemory-databases", "0:noeviction:4mb")
     try:

@@ -132,6 +132,24 @@ def busiest_node(bench: Bench, draw: Callable[[], list[Command]]) -> float:
     return max(end - start for start, end in zip(before, bench.cpu_seconds(), strict=True)) / count / CLIENT_COUNT * 1e6
 
 
+def longest_wait(bench: Bench) -> float:
+    """Scripts use small keys of all shards while another script changes a large sorted set."""
+    bench.send(("ZADD", "cache:tag:1", *(word for number in range(first, first + 1000) for word in (number, f"member:{number}")))
+               for first in range(0, bench.scaled(1_000_000), 1000))
+    time.sleep(3 * bench.scale)
+    script = "redis.call('INCR', KEYS[1]) return redis.call('ZADD', KEYS[2], 0, 'new')"
+    longest = 0.0
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, bench.connect(1) as link:
+        # The second request waits until the set is back at its owner.
+        large = pool.submit(bench.send, [("EVAL", script, 2, "runs", "cache:tag:1"), ("ZCARD", "cache:tag:1")])
+        while not large.done():
+            start = time.monotonic()
+            exchange(link, encode([("EVAL", script, 2, random_key(), f"{random_key()}:scores")]))
+            longest = max(longest, time.monotonic() - start)
+        large.result()
+    return longest * 1000
+
+
 def random_key() -> str:
     return f"cache:{random.randrange(100_000)}"
 
@@ -150,6 +168,7 @@ ROWS = [
         lambda bench: busiest_node(bench, lambda: [("INCR", random_key()), ("INCR", random_key())])),
     Row("`INCR` of a random key and of a shared one, 50 connections: the same",
         lambda bench: busiest_node(bench, lambda: [("INCR", random_key()), ("INCR", "cache:tag:1")])),
+    Row("A script on a sorted set of 1,000,000: longest wait of scripts on other keys, ms", longest_wait),
 ]
 
 

@@ -26,6 +26,10 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     /// Runs reads without freezing their keys. The client's node sends it, and `validate` too.
     case peek
     case validate
+    /// Returns a part of a frozen value that `read` has left out for its size.
+    case slice
+    /// Keeps such a part for the `take` or `return` that follows the last one.
+    case stage
 
     package var name: String { "LOAN-\(rawValue.uppercased())" }
 
@@ -37,13 +41,14 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
 
     private var featureVersion: UInt16 {
         if isOfPart || self == .open { return FeatureVersion.shippedCommands }
+        if self == .slice || self == .stage { return FeatureVersion.slicedLoans }
         return self == .handover ? FeatureVersion.windowHandover : FeatureVersion.spreadRules
     }
 
     package static let rows: [Command] = allCases.map { step in
         Command(
             "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
-            flags: [.read, .hold, .scan, .peek, .validate].contains(step)
+            flags: [.read, .slice, .hold, .scan, .peek, .validate].contains(step)
                 ? .readonly : step == .room ? [.write, .denyOOM] : .write,
             featureVersion: step.featureVersion,
             does: .server(.long), body: .script(.keyLoan(step)))

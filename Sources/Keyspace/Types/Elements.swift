@@ -96,7 +96,7 @@ package struct Elements: ~Escapable {
         }
     }
 
-    private func order(of element: Span<UInt8>, _ score: Double) -> UInt64 {
+    func order(of element: Span<UInt8>, _ score: Double) -> UInt64 {
         if type == .list { return 0 }
         return type == .set ? ElementOrder.of(member: element) : ElementOrder.of(score: score)
     }

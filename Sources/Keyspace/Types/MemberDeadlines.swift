@@ -122,9 +122,15 @@ struct MemberDeadlines: ~Copyable {
     // MARK: Snapshots
 
     func forEachRow(_ visit: (BlockTreeKey, Span<UInt8>) -> Void) {
-        byMember.forEach(at: 0..<count, isReversed: false) { key, row in
-            visit(BlockTreeKey(key.high, Self.rowMark), row)
+        forEachRow(from: 0) { key, row in
+            visit(key, row)
             return true
+        }
+    }
+
+    func forEachRow(from position: Int, while visit: (BlockTreeKey, Span<UInt8>) -> Bool) {
+        byMember.forEach(at: position..<count, isReversed: false) { key, row in
+            visit(BlockTreeKey(key.high, Self.rowMark), row)
         }
     }
 

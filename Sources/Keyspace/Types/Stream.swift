@@ -368,10 +368,24 @@ package struct Stream: ~Copyable {
     /// Calls `visit` with the entries as they are kept, the IDs of producers, the pending entries of each
     /// group and the scheduled entries.
     func forEachElement(_ visit: (BlockTreeKey, Span<UInt8>) -> Void) {
+        forEachElement(fromTree: 0, key: .first) { _, key, payload in
+            visit(key, payload)
+            return true
+        }
+    }
+
+    /// The same from an element on, with the number of its tree, until `visit` returns false.
+    func forEachElement(
+        fromTree firstTree: Int, key firstKey: BlockTreeKey,
+        while visit: (Int, BlockTreeKey, Span<UInt8>) -> Bool
+    ) {
+        var (number, continues) = (-1, true)
         func visitAll(_ tree: borrowing BlockTree) {
-            tree.forEach(in: .first ... .last) { key, payload in
-                visit(key, payload)
-                return true
+            number += 1
+            guard continues, number >= firstTree else { return }
+            tree.forEach(in: (number == firstTree ? firstKey : .first) ... .last) { key, payload in
+                continues = visit(number, key, payload)
+                return continues
             }
         }
         visitAll(entries)

@@ -157,6 +157,9 @@ package struct LoopCore: ~Copyable {
         {
             busy.append(home)
         }
+        for shard in keyGate.transferringShards(now: now.boot) {
+            busy.append(replicas.shards[shard].group)
+        }
         let relaying = relay.delayedGroups(now: now.boot) { group in
             replicas.shardIndexes[group].map { replicas.shards[$0].isLeader } ?? false
         }

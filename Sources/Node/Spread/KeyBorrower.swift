@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import NodeProtocol
 import Primitives
 import Sessions
@@ -20,6 +21,7 @@ struct KeyBorrower {
         case prepare(UInt64, part: Int, SlotID)
         case open(UInt64)
         case commit(UInt64, ClosedRange<SlotID>)
+        case relay(UInt64)
         case take(UInt64)
         case close(UInt64)
         case collect(UInt64, keys: [[UInt8]])
@@ -38,6 +40,8 @@ struct KeyBorrower {
         let slots: ServedSlots
         let decisions: LoanDecisions
         let time: Int64
+        /// 0 while some node can't send values in slices.
+        let sliceWork: Int
         let isPaused: Bool
         let fault: NodeFault?
     }
@@ -61,6 +65,13 @@ struct KeyBorrower {
         var batch: (round: Int, count: Int)?
         var parcels: [(keys: [[UInt8]], parcel: KeyParcel)] = []
         var byteCount = 0
+        var relay = SliceRelay()
+        /// When its last slice was answered.
+        var relayedAt = Instant.zero
+        /// Whether it carries so many slices that other loans don't wait for it.
+        var isBulky = false
+        /// Whether it started although a holder was waiting for a bulky loan.
+        var hasPassedHolder = false
         /// The keys that are still to be read from their owners, or returned to them.
         var remaining: [[UInt8]] = []
         var mayBeTaken = false
@@ -82,6 +93,8 @@ struct KeyBorrower {
     private static let retryMilliseconds = 50
     private static let voidMilliseconds = 5000
     private static let takeByteCount = 4 << 20
+    /// How many loans may have a slice on its way. More would lengthen the event loops' turns.
+    private static let relayLimit = 2
     /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
     private static let clockSlackMilliseconds: Int64 = 20
 
@@ -127,7 +140,9 @@ struct KeyBorrower {
     /// The loan's `open` is in the log, so its transactions and its `close` may follow in the same entry.
     mutating func noteOpened(_ id: UInt64, now: Instant) {
         guard loans[id]?.phase == .opening else { return }
-        if loans[id]?.parcels.isEmpty == true { return endTaking(of: id, isTaken: true, now: now) }
+        if loans[id]?.parcels.isEmpty == true, loans[id]?.relay.isEmpty == true {
+            return endTaking(of: id, isTaken: true, now: now)
+        }
         loans[id]?.phase = .taking
         endCall(of: id, dueAt: now)
     }
@@ -176,11 +191,15 @@ struct KeyBorrower {
         }
         for id in loans.keys { advance(id, cluster, now: now) }
         let isFree = loans.allSatisfy {
-            $1.phase == .forgetting
+            $1.phase == .forgetting || $1.isBulky
                 || now.milliseconds(since: $1.startedAt) >= Self.overlapMilliseconds
         }
-        if isFree, isLoanWanted(now: now), holds.takeTurn(now: now) {
-            start(lastID + 1, cluster, now: now, isReachable: isReachable)
+        if isFree, isLoanWanted(now: now) {
+            // A holder has to wait for a bulky loan anyway, and must not stop other requests meanwhile.
+            let hasTurn = holds.takeTurn(now: now)
+            if hasTurn || loans.contains(where: { $1.isBulky && !$1.hasPassedHolder }) {
+                start(lastID + 1, hasTurn: hasTurn, cluster, now: now, isReachable: isReachable)
+            }
         }
         guard !home.isPaused, now >= rulesHeldUntil else { return }
         switch mover.nextStep(featureVersion: cluster.metadata.featureVersion, now: now) {
@@ -201,7 +220,8 @@ struct KeyBorrower {
         isReachable: (SlotID) -> Bool
     ) {
         let overdue = loans.filter {
-            now.milliseconds(since: $1.startedAt) >= patienceMilliseconds + $1.graceMilliseconds
+            now.milliseconds(since: max($1.startedAt, $1.relayedAt))
+                >= patienceMilliseconds + $1.graceMilliseconds
         }
         .map(\.0)
         var late: [SlotID] = []
@@ -228,9 +248,12 @@ struct KeyBorrower {
             beginReturn(of: id, now: now)
             loans[id]?.startedAt = .zero
         }
-        for id in overdue {
-            guard let loan = loans[id], loan.phase == .returning else { continue }
-            late += loan.remaining.map(Self.slot)
+        for (id, loan) in loans where loan.phase == .returning {
+            if overdue.contains(id) {
+                late += loan.remaining.map(Self.slot)
+            } else if !loan.isBulky {
+                continue
+            }
             guard !loan.returned.isEmpty else { continue }
             loans[id]?.returned = []
             loans[id]?.callCount += 1
@@ -248,7 +271,8 @@ struct KeyBorrower {
     }
 
     private mutating func start(
-        _ id: UInt64, _ cluster: borrowing ClusterView, now: Instant, isReachable: (SlotID) -> Bool
+        _ id: UInt64, hasTurn: Bool, _ cluster: borrowing ClusterView, now: Instant,
+        isReachable: (SlotID) -> Bool
     ) {
         var (keys, round) = (NameTable<Void>(), ShippedRound())
         let busy = loans.values.filter { $0.phase != .forgetting }
@@ -258,20 +282,28 @@ struct KeyBorrower {
             isReachable(slot) && !lateOwners.contains(table.range(of: slot)?.shard ?? .metadata)
         }
         func isAvailable(_ key: [UInt8]) -> Bool { isFree(key) && isPrompt(Self.slot(of: key)) }
+        var batch = hasTurn && !home.isPaused ? mover.batch(now: now) : []
+        if !batch.allSatisfy(isAvailable) { batch = [] }
+        // A large key moves alone. The requests follow at once, in the next loan.
+        let isBulky = !batch.isEmpty && isBulky(byteCount: mover.nextByteCount)
         let takesMore = wants.assign(to: id, keys: &keys, round: &round) { want in
-            want.keys.allSatisfy(isAvailable)
+            !isBulky && want.keys.allSatisfy(isAvailable)
                 && (want.plan?.parts ?? []).allSatisfy {
                     isPrompt($0.slots.lowerBound) && (busy.isEmpty || $0.keys.allSatisfy(isFree))
                 }
         }
         if !keys.isEmpty || !round.isEmpty { mover.noteLoanForClient(now: now) }
-        var batch = takesMore && !home.isPaused ? mover.batch(now: now) : []
-        if !batch.allSatisfy({ isAvailable($0) && !round.holds($0) }) { batch = [] }
+        if !isBulky {
+            // Requests make batches smaller.
+            batch = takesMore && hasTurn && !home.isPaused ? mover.batch(now: now) : []
+            if !batch.allSatisfy({ isAvailable($0) && !round.holds($0) }) { batch = [] }
+        }
         for key in batch { keys.insert(key.span, ()) }
         guard !keys.isEmpty || !round.isEmpty else { return }
         lastID = id
         round.seal()
         var loan = Loan(keys: keys, round: round, startedAt: now)
+        (loan.isBulky, loan.hasPassedHolder) = (isBulky, !hasTurn)
         let sentBefore = outgoing.count
         sendParts(of: &loan.round, in: id)
         loan.callCount = outgoing.count - sentBefore
@@ -292,7 +324,7 @@ struct KeyBorrower {
         for part in Self.parts(of: keys.items.map(\.name), cluster) {
             let steps = [
                 KeyLoanRequest(.room), KeyLoanRequest(.lend, id: id, names: part),
-                KeyLoanRequest(.read, id: id, names: part),
+                read(part, in: id, returnsFirst: false),
             ]
             send(steps, to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
             loan.callCount += 1
@@ -308,17 +340,26 @@ struct KeyBorrower {
         where loan.byteCount > KeyLoanRequest.byteLimit
             && (loan.batch == nil || wants.contains(loan: id)):
             wants.noteTooLarge(id)
-            return beginReturn(of: id, now: now)
+            return beginReturn(of: id, keepsPlans: true, now: now)
         case .lending where !loan.remaining.isEmpty:
             loan.isReadingPages = true
             for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
                 send(
-                    [KeyLoanRequest(.read, id: id, number: 1, names: part)],
+                    [read(part, in: id, returnsFirst: true)],
                     to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
             }
         case .lending where loan.round.hasUnsentParts:
             loan.isReadingPages = true
             sendParts(of: &loan.round, in: id)
+        case .lending
+        where !loan.isBulky && !loan.relay.isEmpty && isBulky(byteCount: loan.byteCount):
+            // The loan starts again without the large values if they would delay other keys.
+            let found = wants.markBulky(in: id, needing: NameTable(loan.relay.largeKeys))
+            if found.isNew, found.hasOthers || loan.batch != nil {
+                return beginReturn(of: id, keepsPlans: true, now: now)
+            }
+            loans[id]?.isBulky = true
+            return advance(id, cluster, now: now)
         case .lending:
             guard loan.keys.isEmpty || !loans.contains(where: { $1.phase == .forgetting }) else {
                 return
@@ -328,12 +369,15 @@ struct KeyBorrower {
                 patienceMilliseconds = Self.patience.lowerBound
             }
             if loan.round.isEmpty {
-                sendTakes(of: &loan.parcels, in: id)
+                sendToHome(&loan, id: id, now: now)
             } else {
                 let open = words(KeyLoanRequest(.open, id: id), loan.round.preparedRanges)
                 outgoing.append(([open], SpreadRules.homeSlot, .open(id)))
             }
-        case .taking: sendTakes(of: &loan.parcels, in: id)
+        case .taking where loan.relay.hasStep && loan.batch == nil && !wants.contains(loan: id):
+            // Its clients have left.
+            (loan.phase, loan.dueAt) = (.open, now)
+        case .taking: sendToHome(&loan, id: id, now: now)
         case .open where !wants.contains(loan: id) || now >= loan.dueAt,
             .closing where now >= loan.dueAt:
             wants.release(id)
@@ -344,13 +388,12 @@ struct KeyBorrower {
             sendCommits(of: &loan.round, in: id, cluster)
             for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
                 if loan.mayBeTaken {
-                    send(
-                        [KeyLoanRequest(.read, id: id, number: 1, names: part)],
-                        .collect(id, keys: part))
+                    send([read(part, in: id, returnsFirst: true)], .collect(id, keys: part))
                 } else {
                     giveBack(KeyParcel(unchangedCount: part.count), of: part, in: id)
                 }
             }
+        case .returning where !loan.relay.isEmpty: sendSlice(of: &loan, id: id, now: now)
         case .returning where loan.callCount == 0, .forgetting where now >= loan.dueAt:
             guard loan.mayBeTaken else { return loans[id] = nil }
             if let batch = loan.batch.take(), batch.round == mover.round {
@@ -364,11 +407,18 @@ struct KeyBorrower {
         loans[id] = loan
     }
 
-    private mutating func beginReturn(of id: UInt64, obstacle: String? = nil, now: Instant) {
+    /// Whether so many bytes take several slices.
+    private func isBulky(byteCount: Int) -> Bool {
+        home.sliceWork > 0 && byteCount * Keyspace.transferWorkOfByte > home.sliceWork
+    }
+
+    /// With `keepsPlans`, shipped requests keep what the loan has shown of their size.
+    private mutating func beginReturn(
+        of id: UInt64, obstacle: String? = nil, keepsPlans: Bool = false, now: Instant
+    ) {
         if loans[id]?.mayBeTaken == false {
             failBatch(of: id, obstacle, now: now)
-            // The requests of a loan that was too large must keep that mark.
-            if loans[id]?.byteCount ?? 0 <= KeyLoanRequest.byteLimit { wants.removePlans(in: id) }
+            if !keepsPlans { wants.removePlans(in: id) }
         }
         guard var loan = loans[id] else { return }
         assert(
@@ -376,7 +426,7 @@ struct KeyBorrower {
             "loan \(id) is returned while \(loan.phase)")
         wants.release(id)
         (loan.phase, loan.callCount, loan.dueAt) = (.returning, 0, now)
-        (loan.remaining, loan.parcels) = (loan.keys.items.map(\.name), [])
+        (loan.remaining, loan.parcels, loan.relay) = (loan.keys.items.map(\.name), [], SliceRelay())
         loan.round.beginEnding()
         loans[id] = loan
     }
@@ -440,6 +490,7 @@ struct KeyBorrower {
                 beginReturn(
                     of: id, obstacle: "\(error) Shard \(group ?? .metadata) has no room", now: now)
             }
+        case .relay(let id): receive(relayed: bytes, in: id, now: now)
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
             if isTaken, loans[id]?.parcels.isEmpty == false {
@@ -457,7 +508,7 @@ struct KeyBorrower {
             }
         case .collect(let id, let keys):
             if let parcel = bytes.flatMap({ try? KeyParcel(decoding: $0) }) {
-                return giveBack(parcel, of: keys, in: id)
+                return receive(collected: parcel, of: keys, in: id, now: now)
             }
             loans[id]?.remaining += keys
             endCall(of: id, dueAt: retryAt)
@@ -491,6 +542,44 @@ struct KeyBorrower {
             mover.receive(handover: reply)
         case .publish(let round):
             if bytes == nil, round == mover.round { mover.fail(now: now) }
+        }
+    }
+
+    private mutating func receive(
+        collected parcel: KeyParcel, of keys: [[UInt8]], in id: UInt64, now: Instant
+    ) {
+        guard parcel.items.contains(where: \.isSliced) else {
+            return giveBack(parcel, of: keys, in: id)
+        }
+        if isBulky(byteCount: parcel.totalByteCount) { loans[id]?.isBulky = true }
+        loans[id]?.remaining += keys.dropFirst(parcel.items.count)
+        guard let rest = loans[id]?.relay.add(parcel, of: Array(keys.prefix(parcel.items.count)))
+        else { return endCall(of: id, dueAt: now) }
+        giveBack(rest.parcel, of: rest.keys, in: id)
+    }
+
+    private mutating func receive(relayed reply: [UInt8]?, in id: UInt64, now: Instant) {
+        guard let outcome = loans[id]?.relay.receive(reply), let phase = loans[id]?.phase else {
+            return
+        }
+        if reply != nil {
+            loans[id]?.relayedAt = now
+            // Loans that wait for their turn in the relay make progress too.
+            for (other, loan) in loans where other == id || !loan.relay.isEmpty {
+                wants.noteTransfer(of: other, holding: loan.keys, now: now)
+            }
+        }
+        switch outcome {
+        case .underWay: loans[id]?.callCount -= 1
+        case .staged(let shipment) where phase == .returning:
+            giveBack(shipment.parcel, of: shipment.keys, in: id)
+        case .staged(let shipment):
+            loans[id]?.parcels.append(shipment)
+            loans[id]?.callCount -= 1
+        case .failed(let keys) where phase == .returning:
+            loans[id]?.remaining += keys
+            endCall(of: id, dueAt: now.advanced(milliseconds: Self.retryMilliseconds))
+        case .failed: endTaking(of: id, isTaken: false, now: now)
         }
     }
 
@@ -540,8 +629,10 @@ struct KeyBorrower {
             parcel.items[index].shift = shift
         }
         if answers.count > 1 { loans[id]?.byteCount += parcel.totalByteCount }
-        if !parcel.items.isEmpty {
-            loans[id]?.parcels.append((Array(keys.prefix(parcel.items.count)), parcel))
+        if !parcel.items.isEmpty,
+            let whole = loans[id]?.relay.add(parcel, of: Array(keys.prefix(parcel.items.count)))
+        {
+            loans[id]?.parcels.append(whole)
         }
         if loans[id]?.byteCount ?? 0 > Self.takeByteCount { wants.noteTransfer(of: id, now: now) }
         loans[id]?.remaining += keys.dropFirst(parcel.items.count)
@@ -578,6 +669,38 @@ struct KeyBorrower {
             let commit = words(KeyLoanRequest(.commit, id: id, number: oldest), payload)
             outgoing.append(([commit], slots.lowerBound, .commit(id, slots)))
         }
+    }
+
+    /// The large values are staged first, so that all keys are taken at about the same time.
+    private mutating func sendToHome(_ loan: inout Loan, id: UInt64, now: Instant) {
+        guard loan.relay.isEmpty else { return sendSlice(of: &loan, id: id, now: now) }
+        sendTakes(of: &loan.parcels, in: id)
+    }
+
+    /// Older loans go first.
+    private mutating func sendSlice(of loan: inout Loan, id: UInt64, now: Instant) {
+        guard loan.relay.hasStep,
+            loans.count(where: { $1.relay.isBusy(now: now) }) < Self.relayLimit
+        else { return }
+        let isReturning = loan.phase == .returning
+        switch loan.relay.nextStep(now: now) {
+        case .read(let key, let position):
+            var payload: [UInt8] = []
+            position.encode(into: &payload)
+            let terms = KeyLoanRequest.ReadTerms(returnsFirst: true, sliceWork: home.sliceWork)
+            let request = KeyLoanRequest(.slice, id: id, number: terms.number, names: [key])
+            let source = isReturning ? SpreadRules.homeSlot : Self.slot(of: key)
+            outgoing.append(([words(request, payload)], source, .relay(id)))
+        case .stage(let key, let slice):
+            let request = KeyLoanRequest(.stage, id: id, names: [key])
+            let target = isReturning ? Self.slot(of: key) : SpreadRules.homeSlot
+            outgoing.append(([words(request, slice.bytes)], target, .relay(id)))
+        }
+    }
+
+    private func read(_ keys: [[UInt8]], in id: UInt64, returnsFirst: Bool) -> KeyLoanRequest {
+        let terms = KeyLoanRequest.ReadTerms(returnsFirst: returnsFirst, sliceWork: home.sliceWork)
+        return KeyLoanRequest(.read, id: id, number: terms.number, names: keys)
     }
 
     /// Sends the first parcels to the home shard. Copying all of a large loan at once would stall the event loop.

@@ -61,6 +61,8 @@ struct KeyGate {
     private var nextSweepAt = Instant.zero
     /// By shard: until when no client may begin a long request, because a step waits for the present one.
     private var longRequestsYieldUntil = SortedMap<ShardIndex, Instant>()
+    /// By owner: until when requests for frozen keys don't time out, because slices of a large value keep passing.
+    private var transfersUntil = SortedMap<ShardIndex, Instant>()
 
     /// Whether a simple request may skip ``verdict(on:_:at:on:for:_:now:_:_:)``.
     @inline(never)
@@ -277,7 +279,9 @@ struct KeyGate {
         if ownership.hasForeignKey, !machine.isHome { return isBehind ? .giveWay : .detour }
         if let refusal = ownership.refusal { return .refuse(refusal) }
         if ownership.lacksKeys {
-            guard machine.isHome else { return .wait }
+            guard machine.isHome else {
+                return now < transfersUntil[shard] ?? .zero ? .giveWay : .wait
+            }
             guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
                 return .refuse(.loanTooLarge)
             }
@@ -381,6 +385,9 @@ struct KeyGate {
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
         case .open: note = .open(loan: loan.id)
+        case .slice, .stage:
+            guard !machine.isHome else { break }
+            transfersUntil[shard] = now.advanced(milliseconds: KeyWants.transferMilliseconds.step)
         case .room, .read, .forget, .handover, .commit, .peek, .validate: break
         }
         var terms = WriteTerms()
@@ -436,6 +443,11 @@ struct KeyGate {
 
     var isPlanning: Bool { shipping.isPlanning }
 
+    /// The owners whose requests may be waiting for a large value.
+    func transferringShards(now: Instant) -> [ShardIndex] {
+        transfersUntil.filter { now < $1 }.map(\.0)
+    }
+
     /// For how long the session's request has waited at the gate.
     mutating func waitedMilliseconds(_ session: SessionIndex, now: Instant) -> Int {
         let since =
@@ -471,6 +483,7 @@ struct KeyGate {
         nextSweepAt = now.advanced(milliseconds: 1000)
         removeAppliedSteps(replicas)
         waits.removeAll { now.milliseconds(since: $1.seenAt) >= Self.lagMilliseconds }
+        transfersUntil.removeAll { $1 <= now }
         shipping.removeOldDrafts(now: now)
         chains.removeOld(now: now) { services.connections.session($0) != nil }
     }

@@ -105,6 +105,9 @@ struct KeyMover {
         resumesAt = now.advanced(milliseconds: obstacle == nil ? 50 : 1000)
     }
 
+    /// The size of the next key that has a value. A large one has a batch of its own.
+    var nextByteCount: Int { Int(found.first { $0.number > 0 }?.number ?? 0) }
+
     /// The keys for the next loan. ``beginBatch()`` follows if they are taken.
     func batch(now: Instant) -> [[UInt8]] {
         guard !isWaiting, now >= resumesAt else { return [] }

@@ -27,6 +27,8 @@ struct KeyWants {
         fileprivate(set) var isReady = false
         /// Whether it was in a loan that turned out too large.
         fileprivate var goesAlone = false
+        /// Whether it needs a value that takes many slices. It then shares loans only with its like.
+        fileprivate var isBulky = false
         fileprivate(set) var isTooLarge = false
         fileprivate var isMetered = false
         /// Set if an owner of its keys has no memory left.
@@ -41,7 +43,7 @@ struct KeyWants {
     private static let retryMilliseconds = 50
     private static let silenceMilliseconds = 200
     /// How long a step of a large loan may take, and how long all its attempts.
-    private static let transferMilliseconds = (step: 2000, total: 60_000)
+    static let transferMilliseconds = (step: 2000, total: 60_000)
 
     private var wants = SortedMap<SessionIndex, Want>()
     private var lastOrder: UInt64 = 0
@@ -101,11 +103,18 @@ struct KeyWants {
         to loan: UInt64, keys: inout NameTable<Void>, round: inout ShippedRound,
         isAvailable: (Want) -> Bool
     ) -> Bool {
+        var isBulky = false
         for index in (0..<wants.count).sorted(by: {
             wants[valueAt: $0].order < wants[valueAt: $1].order
         }) {
             let want = wants[valueAt: index]
             guard want.loan == nil, !want.isTooLarge, isAvailable(want) else { continue }
+            if keys.isEmpty, round.isEmpty { isBulky = want.isBulky }
+            guard
+                want.isBulky == isBulky
+                    || isBulky && want.plan == nil
+                        && want.keys.allSatisfy({ keys.index(of: $0.span) != nil })
+            else { continue }
             guard
                 keys.isEmpty && round.isEmpty
                     || !want.goesAlone && want.plan.map(round.hasRoom) != false
@@ -126,7 +135,24 @@ struct KeyWants {
             }
             if want.goesAlone || want.plan?.isLarge == true { return false }
         }
-        return true
+        return !isBulky
+    }
+
+    /// Marks the loan's requests that need one of the large keys.
+    ///
+    /// - Returns: Whether any of them was unmarked, and whether the loan has other requests.
+    mutating func markBulky(in loan: UInt64, needing large: NameTable<Void>) -> (
+        isNew: Bool, hasOthers: Bool
+    ) {
+        var (isNew, hasOthers) = (false, false)
+        change(loan) { want in
+            if want.keys.contains(where: { large.index(of: $0.span) != nil }) {
+                (isNew, want.isBulky) = (isNew || !want.isBulky, true)
+            } else {
+                hasOthers = true
+            }
+        }
+        return (isNew, hasOthers)
     }
 
     func contains(_ session: SessionIndex, as number: UInt32, in loan: UInt64) -> Bool {
@@ -161,13 +187,21 @@ struct KeyWants {
         wants.removeAll { $1.loan == loan && $1.plan != nil }
     }
 
-    /// Another part of a large loan has arrived.
-    mutating func noteTransfer(of loan: UInt64, now: Instant) {
-        change(loan) {
-            guard $0.plan?.isLarge != true else { return }
-            $0.transfersUntil = min(
+    /// Another part of a large loan has arrived. Its requests keep waiting, and so do those that need one of the `held` keys.
+    mutating func noteTransfer(of loan: UInt64, holding held: NameTable<Void>? = nil, now: Instant)
+    {
+        for index in 0..<wants.count {
+            let want = wants[valueAt: index]
+            let needsKey = { (keys: NameTable<Void>) in
+                keys.items.contains { want.plan?.keys.index(of: $0.name.span) != nil }
+                    || want.keys.contains { keys.index(of: $0.span) != nil }
+            }
+            guard want.plan?.isLarge != true,
+                want.loan == loan || want.loan == nil && held.map(needsKey) == true
+            else { continue }
+            wants[valueAt: index].transfersUntil = min(
                 now.advanced(milliseconds: Self.transferMilliseconds.step),
-                $0.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))
+                want.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))
         }
     }
 

@@ -164,6 +164,9 @@ extension LoopCore {
         let home = KeyBorrower.Home(
             rules: machine.spreadRules, slots: machine.slots, decisions: machine.ledger.decisions,
             time: view.present,
+            sliceWork: machine.featureVersion >= FeatureVersion.slicedLoans
+                && services.cluster.metadata.featureVersion >= FeatureVersion.slicedLoans
+                ? services.settings.loanSliceWork : 0,
             isPaused: replicas.writeGate.isPaused, fault: services.settings.fault)
         if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
         Self.advance(&borrower, home, courier, now: now, &replicas, services)

@@ -22,7 +22,7 @@ import Topology
 /// (``ScriptStore``), and from feature version 14 on ``SubscriberCounts``.
 /// From feature version 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
-/// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two.
+/// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two, and ``StagedValues`` have blocks.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The metadata has one block, with its state. Term, membership
 /// and clock are in the WAL's record of the snapshot, and are sent with each chunk of it.
@@ -229,6 +229,8 @@ package final class SnapshotFileReader {
         case .shard where bytes[block.lowerBound] == CaptureOutbox.blockMark:
             var reader = ByteReader(bytes, in: block.dropFirst())
             try state.head.captureOutbox.readBlock(&reader)
+        case .shard where bytes[block.lowerBound] == StagedValues.blockMark:
+            try state.head.ledger.staged.readBlock(bytes, in: block)
         case .shard: try takeRecords(bytes, block)
         }
     }

@@ -54,6 +54,8 @@ package struct KeyLedger {
     var arrivals = KeyArrivals()
     package internal(set) var prepared = PreparedParts()
     package var decisions = LoanDecisions()
+    /// An owner's are for lent keys, and the home shard's for keys that it has yet to take.
+    var staged = StagedValues()
     /// The memory of the borrowed values that their owners account for. It is not replicated.
     private(set) var copiedByteCount = 0
     /// The last entry in which this replica has frozen keys. It is not replicated.
@@ -69,6 +71,7 @@ package struct KeyLedger {
         var copy = self
         (copy.lent, copy.borrowed, copy.decisions) = (NameTable(), NameTable(), LoanDecisions())
         copy.prepared.removeAll { _ in true }
+        copy.staged = StagedValues()
         return copy
     }
 
@@ -130,6 +133,7 @@ package struct KeyLedger {
         child.lent.removeAll { !upper.serves(SlotID(key: $0.name.span)) }
         lent.removeAll { upper.serves(SlotID(key: $0.name.span)) }
         child.prepared = prepared.split(off: upper.ranges.map { $0.first...$0.last })
+        if !lent.isEmpty || !child.lent.isEmpty { child.staged = staged.split(off: upper) }
         return child
     }
 
@@ -190,9 +194,10 @@ package struct KeyLedger {
     var stateHash: UInt64 {
         var bytes: [UInt8] = []
         encode(into: &bytes)
-        return Keyspace.hash(of: bytes.span)
+        return Keyspace.hash(of: bytes.span) ^ staged.stateHash
     }
 
+    /// Leaves out ``staged``, which has blocks of its own.
     func encode(into bytes: inout [UInt8]) {
         for number in [floor, generation, takenCount] { bytes.append(littleEndian: number) }
         bytes.append(littleEndian: UInt32(lent.count))

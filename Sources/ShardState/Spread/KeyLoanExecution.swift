@@ -6,7 +6,8 @@ import Topology
 
 /// Executes one ``KeyLoanStep`` on a shard, except those of ``PartExecution``. A step changes nothing if it fails, and its reply is a string.
 struct KeyLoanExecution {
-    private static let pageByteCount = 1 << 20
+    /// A mebibyte of strings, or a few thousand members of sorted sets.
+    private static let pageWork = 8 << 20
     private static let workOfKey = 512
 
     private let loan: KeyLoanRequest
@@ -37,9 +38,11 @@ struct KeyLoanExecution {
         case .room: break
         case .lend: try execution.lend()
         case .read: return try execution.read(&context).encoded
-        case .take: try execution.take(try execution.parcel(in: request), context)
+        case .slice: return try execution.slice(from: request.copy(3), &context)
+        case .stage: return try execution.stage(request.copy(3), &context) ? [] : [1]
+        case .take: try execution.take(try execution.parcel(in: request), &context)
         case .close: return execution.close(loan.id, now: context.now) ? [] : [1]
-        case .return: try execution.giveBack(try execution.parcel(in: request), context)
+        case .return: try execution.giveBack(try execution.parcel(in: request), &context)
         case .forget: try execution.forget(now: context.now)
         case .void: execution.void()
         case .hold:
@@ -65,23 +68,25 @@ struct KeyLoanExecution {
         for key in loan.names { database.keyspace.suspendExpiry(of: key.span) }
     }
 
-    private func giveBack(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
+    private func giveBack(_ parcel: KeyParcel, _ context: inout ExecutionContext)
         throws(CommandError)
     {
         try checkSlots()
+        try checkStagedValues(of: parcel, &context) { machine.ledger.isLent($0.span, for: loan.id) }
         machine.ledger.refuseLoans(through: loan.id)
         succeed(parcel, from: SpreadRules.homeSlot, now: context.now)
         var changed: [(key: [UInt8], notice: LoanNotice)] = []
         var arrivals: [KeyArrivals.Arrival] = []
         for (key, item) in zip(loan.names, parcel.items)
         where machine.ledger.isLent(key.span, for: loan.id) {
+            let staged = item.isSliced ? machine.ledger.staged.remove(key) : nil
             release(key)
             if item.isUnchanged { continue }
             // An arrival must differ from a write of this entry, such as that of a client it wakes. The key was absent and frozen before.
             let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
             database.keyspace.version = version
             let now = context.now
-            machine.excuseGarbage { store(item, as: key, sentAt: parcel.time, now: now) }
+            machine.excuseGarbage { store(item, staged, as: key, sentAt: parcel.time, now: now) }
             changed.append((key, .stale))
             if let origin = item.origin {
                 arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: origin))
@@ -99,6 +104,7 @@ struct KeyLoanExecution {
 
     private func release(_ key: [UInt8]) {
         machine.ledger.release(key.span)
+        dropStagedValue(of: key)
         database.keyspace.resumeExpiry(of: key.span)
     }
 
@@ -128,19 +134,25 @@ struct KeyLoanExecution {
         machine.ledger.open(loan.id, parts)
     }
 
-    private func take(_ parcel: KeyParcel, _ context: borrowing ExecutionContext)
-        throws(CommandError)
-    {
+    private func checkMayTake() throws(CommandError) {
         guard machine.isHome, loan.id >> KeyLedger.numberBitCount == machine.ledger.generation,
             loan.names.allSatisfy({ machine.ledger.record(of: $0.span) == nil })
         else { throw .loanRefusal("can't take the keys") }
+    }
+
+    private func take(_ parcel: KeyParcel, _ context: inout ExecutionContext) throws(CommandError) {
+        try checkMayTake()
+        try checkStagedValues(of: parcel, &context) { _ in true }
         succeed(parcel, from: loan.names.first.map { SlotID(key: $0.span) }, now: context.now)
         // No later write gives this version, not even one of the same entry.
         let version = UInt32(truncatingIfNeeded: context.index &- 1)
         database.keyspace.version = version
         for (key, item) in zip(loan.names, parcel.items) {
             let isHere = database.keyspace.storedVersion(at: locate(key, now: context.now)) != nil
-            if !item.value.isEmpty { store(item, as: key, sentAt: parcel.time, now: context.now) }
+            if !item.value.isEmpty {
+                let staged = item.isSliced ? machine.ledger.staged.remove(key) : nil
+                store(item, staged, as: key, sentAt: parcel.time, now: context.now)
+            }
             machine.ledger.take(
                 key.span,
                 KeyLedger.Borrowed(
@@ -156,6 +168,7 @@ struct KeyLoanExecution {
     /// - Returns: `false` if a key is too large to leave the home shard.
     private func close(_ id: UInt64?, now: Int64) -> Bool {
         machine.ledger.decisions.close(id, at: index)
+        machine.ledger.staged.keys(of: id).forEach(dropStagedValue)
         let keys = machine.ledger.keys(of: id)
         // Its whole slot stays with it, and so does its family.
         let stuckSlots = keys.filter {
@@ -228,7 +241,7 @@ struct KeyLoanExecution {
             if machine.ledger.record(of: key.span)?.state == .stays {
                 database.keyspace.resumeExpiry(of: key.span)
             } else {
-                machine.excuseGarbage { store(KeyParcel.Item(), as: key, sentAt: now, now: now) }
+                machine.excuseGarbage { remove(key, now: now) }
             }
             machine.ledger.forget(key.span)
         }
@@ -280,22 +293,30 @@ struct KeyLoanExecution {
         }
         parcel.isFrozenInNextEntry = machine.ledger.frozenAt > context.index
         parcel.captures = machine.captureHandovers(for: loan.names)
+        let terms = KeyLoanRequest.ReadTerms(loan.number)
         var sent: [Int] = []
-        var byteCount = 0
+        var (byteCount, work) = (0, 0)
         for (position, key) in loan.names.enumerated() {
-            let (item, hasValue) = try outgoingItem(of: key)
+            var (item, hasValue) = try outgoingItem(of: key)
+            var itemByteCount = 0
             if hasValue {
-                parcel.totalByteCount += database.keyspace.transferredByteCount(
-                    at: locate(key, now: context.now))
+                let place = locate(key, now: context.now)
+                let itemWork = database.keyspace.transferWork(at: place)
+                itemByteCount = database.keyspace.transferredByteCount(at: place)
+                parcel.totalByteCount += itemByteCount
+                item.isSliced =
+                    terms.sliceWork > 0 && itemWork > 2 * terms.sliceWork
+                    && database.keyspace.maySlice(at: place)
+                if !item.isSliced { work += itemWork }
             }
             guard parcel.items.count == position,
-                parcel.totalByteCount <= Self.pageByteCount
-                    || loan.number == 1
+                work <= Self.pageWork
+                    || terms.returnsFirst
                         && (position == 0 || !KeyFamily.maySeparate(loan.names[position - 1], key))
             else { continue }
             parcel.items.append(item)
             if hasValue { sent.append(position) }
-            byteCount = parcel.totalByteCount
+            if !item.isSliced { byteCount += itemByteCount }
         }
         try context.willWork(byteCount)
         context.report.work += byteCount
@@ -305,7 +326,10 @@ struct KeyLoanExecution {
             guard let version = database.keyspace.storedVersion(at: place) else { continue }
             parcel.items[position].version = version
             parcel.items[position].origin = origin(of: loan.names[position], version: version)
-            parcel.items[position].value = database.keyspace.encodeForTransfer(at: place)
+            parcel.items[position].value =
+                parcel.items[position].isSliced
+                ? database.keyspace.encodeTransferHeader(at: place)
+                : database.keyspace.encodeForTransfer(at: place)
             // A key that is only read through loans must not look unused.
             if place.isPresent {
                 database.keyspace.noteUse(at: place, time: context.present, seed: context.seed)
@@ -391,6 +415,77 @@ struct KeyLoanExecution {
         return listing
     }
 
+    // MARK: Large values
+
+    private func slice(from position: [UInt8], _ context: inout ExecutionContext)
+        throws(CommandError) -> [UInt8]
+    {
+        var reader = ByteReader(position)
+        guard loan.names.count == 1, let start = try? ValueSlice.Position(reading: &reader) else {
+            throw .syntax
+        }
+        let (key, work) = (loan.names[0], KeyLoanRequest.ReadTerms(loan.number).sliceWork)
+        guard try outgoingItem(of: key).hasValue,
+            let bytes = database.keyspace.encodeSlice(
+                at: locate(key, now: context.now), from: start, work: work)
+        else { throw .loanRefusal("has no such slice") }
+        context.report.work += bytes.count
+        return bytes
+    }
+
+    /// - Returns: `false` if an earlier leader of the home shard has returned the key.
+    private func stage(_ payload: [UInt8], _ context: inout ExecutionContext) throws(CommandError)
+        -> Bool
+    {
+        guard loan.names.count == 1, let slice = try? ValueSlice(decoding: payload) else {
+            throw .syntax
+        }
+        let key = loan.names[0]
+        if machine.isHome {
+            try checkMayTake()
+        } else {
+            try checkSlots()
+            guard machine.ledger.isLent(key.span, for: loan.id) else { return false }
+        }
+        let staged = machine.ledger.staged.value(of: key, for: loan.id)
+        let backlog = slice.start == .start ? 0 : staged?.undecodedWork(for: database.keyspace) ?? 0
+        try context.willWork(backlog + slice.work)
+        context.report.work += backlog + slice.work
+        if slice.start == .start { dropStagedValue(of: key) }
+        guard machine.ledger.staged.append(slice, to: key, for: loan.id) else {
+            throw .loanRefusal("lacks a slice")
+        }
+        // A step that fails must change nothing, so the `take` or `return` reports an unreadable slice.
+        try? machine.ledger.staged.decode(key, for: database.keyspace)
+        return true
+    }
+
+    /// Makes sure that the parcel's sliced values can be stored, before anything changes.
+    private func checkStagedValues(
+        of parcel: KeyParcel, _ context: inout ExecutionContext, where isStored: ([UInt8]) -> Bool
+    ) throws(CommandError) {
+        for (key, item) in zip(loan.names, parcel.items) where item.isSliced && isStored(key) {
+            guard let staged = machine.ledger.staged.value(of: key, for: loan.id),
+                staged.isComplete(version: item.version)
+            else { throw .loanRefusal("lacks a slice") }
+            // Converting the elements' times can take as long as decoding them.
+            let converts = item.shift != 0 || parcel.time > context.now
+            try context.willWork(
+                staged.undecodedWork(for: database.keyspace)
+                    + (converts ? staged.slices.reduce(0) { $0 + $1.work } : 0))
+            guard (try? machine.ledger.staged.decode(key, for: database.keyspace)) != nil else {
+                throw .loanRefusal("has an unreadable slice")
+            }
+        }
+    }
+
+    private func dropStagedValue(of key: [UInt8]) {
+        guard var staged = machine.ledger.staged.remove(key) else { return }
+        machine.excuseGarbage { staged.abandon(to: &database.keyspace) }
+    }
+
+    // MARK: Keys
+
     private func parcel(in request: borrowing Request) throws(CommandError) -> KeyParcel {
         guard let parcel = try? KeyParcel(decoding: request.copy(3)),
             parcel.items.count == loan.names.count
@@ -404,21 +499,30 @@ struct KeyLoanExecution {
         database.keyspace.locate(key.span, now: now)
     }
 
-    /// Causes no keyspace event: the request that changed the key has. `sentAt` is the sender's clock.
-    private func store(_ item: KeyParcel.Item, as key: [UInt8], sentAt: Int64, now: Int64) {
+    private func remove(_ key: [UInt8], now: Int64) {
         database.keyspace.changes.areHeard = false
-        guard !item.value.isEmpty else {
-            var place = locate(key, now: now)
-            database.keyspace.remove(&place)
-            return
-        }
+        var place = locate(key, now: now)
+        database.keyspace.remove(&place)
+    }
+
+    /// Causes no keyspace event: the request that changed the key has. `sentAt` is the sender's clock.
+    private func store(
+        _ item: KeyParcel.Item, _ staged: StagedValue?, as key: [UInt8], sentAt: Int64, now: Int64
+    ) {
+        guard !item.value.isEmpty else { return remove(key, now: now) }
+        database.keyspace.changes.areHeard = false
         // The item's shift only estimates the difference of the clocks. A lock must not end early, so it keeps the time that it had left.
         let isPaused =
             machine.featureVersion >= FeatureVersion.pausedLeases
             && Keyspace.isLock(transferred: item.value)
-        do {
-            try database.keyspace.receiveTransfer(
-                item.value, as: key.span, shift: isPaused ? now - sentAt : item.shift, now: now)
+        do throws(DecodingFailure) {
+            if var staged {
+                try database.keyspace.receiveTransfer(
+                    item.value, staged: &staged, as: key.span, shift: item.shift, now: now)
+            } else {
+                try database.keyspace.receiveTransfer(
+                    item.value, as: key.span, shift: isPaused ? now - sentAt : item.shift, now: now)
+            }
         } catch {
             preconditionFailure("loan \(loan.id) has a value without a readable \(error.what)")
         }

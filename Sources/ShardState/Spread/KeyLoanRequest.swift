@@ -12,11 +12,28 @@ package struct KeyLoanRequest {
     /// How long a flush may keep requests across shards waiting, so that none sees it on only some shards.
     package static var flushHoldMilliseconds: Int { 2000 }
 
+    package struct ReadTerms {
+        /// Whether `read` must return the first value even if it fills more than a page.
+        package var returnsFirst: Bool
+        /// The work of a slice; 0 if all values travel whole.
+        package var sliceWork: Int
+
+        package init(returnsFirst: Bool, sliceWork: Int) {
+            (self.returnsFirst, self.sliceWork) = (returnsFirst, sliceWork)
+        }
+
+        init(_ number: UInt64) {
+            self.init(returnsFirst: number & 1 == 1, sliceWork: Int(number >> 32))
+        }
+
+        package var number: UInt64 { UInt64(sliceWork) << 32 | (returnsFirst ? 1 : 0) }
+    }
+
     package let step: KeyLoanStep
     /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,
     /// and for `validate` the ``PartVotes/removalMark``.
     package var id: UInt64
-    /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read`: 1 if it must return a value of any size.
+    /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read` and `slice`: ``ReadTerms``.
     /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.
     /// For `commit`: the oldest loan that may still be prepared. For `validate`: the ``PartVotes/index``.
     package var number: UInt64
@@ -79,7 +96,7 @@ package struct KeyLoanRequest {
             || TransactionDecision.isIn(encoded: bytes)
     }
 
-    private static let carriers = [KeyLoanStep.take, .return].map {
+    private static let carriers = [KeyLoanStep.take, .return, .stage].map {
         Array("*4\r\n$\($0.name.utf8.count)\r\n\($0.name)\r\n".utf8)
     }
 

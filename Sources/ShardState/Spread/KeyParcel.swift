@@ -10,6 +10,8 @@ package struct KeyParcel {
         package var shift: Int64 = 0
         /// Empty if the key is absent.
         var value: [UInt8] = []
+        /// Whether ``value`` is only a header. The rest is staged before the parcel is sent on.
+        package var isSliced = false
         /// Whether clients are blocked on the key at its owner.
         var hasBlockedClients = false
         /// The value's version on the home shard, if it is moving away from there or recently has.
@@ -58,7 +60,8 @@ package struct KeyParcel {
                     isUnchanged: flags & 1 != 0,
                     version: try reader.read(UInt32.self, "version"),
                     shift: try reader.read(Int64.self, "shift"),
-                    value: try reader.readSized("value"), hasBlockedClients: flags & 2 != 0,
+                    value: try reader.readSized("value"), isSliced: flags & 16 != 0,
+                    hasBlockedClients: flags & 2 != 0,
                     origin: flags & 4 == 0 ? nil : try ForeignVersion(reading: &reader)))
         }
     }
@@ -77,6 +80,7 @@ package struct KeyParcel {
         for item in items {
             var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasBlockedClients ? 2 : 0)
             if isFrozenInNextEntry { flags |= 8 }
+            if item.isSliced { flags |= 16 }
             bytes.append(item.origin == nil ? flags : flags | 4)
             bytes.append(littleEndian: item.version)
             bytes.append(littleEndian: item.shift)
