@@ -66,7 +66,7 @@ struct SlicedLoanTests {
         rig.delivers = { _, _, message in
             message.group != GroupID(group) || stagedCount(on: leader, group: group) < 10
         }
-        _ = rig.run([Self.script], on: client)
+        rig.receive([Self.script], on: client)
         rig.advance(milliseconds: 100)
         try require(stagedCount(on: leader, group: group) == 10)
         rig.delivers = { _, _, _ in true }
