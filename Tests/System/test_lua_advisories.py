@@ -1,4 +1,4 @@
-"""The conditions behind Redis's Lua advisories, as docs/security.md lists them. Each must end in a plain result or error."""
+"""The conditions behind Redis's Lua advisories, as docs/reference/security.md lists them. Each must end in a plain result or error."""
 import pytest
 import redis
 
