@@ -66,7 +66,7 @@ final class ClusterRig {
     var beforeTurn: (_ node: Int, [ClosedRange<UInt16>]) -> Void = { _, _ in }
     /// Whether the loops of a node hear from each other who leads.
     var deliversStatusBetweenLoops = true
-    /// The nodes whose WAL requests are left undone, while their snapshots go on.
+    /// The nodes whose WAL requests are left undone, while their snapshots continue.
     var busyWALs: [Int] = []
     var onDiskRequest: (_ node: Int, DiskRequest) -> Void = { _, _ in }
     /// Whether worker threads take until ``finishJobs()``.

@@ -448,7 +448,7 @@ package final class Follower {
         }
     }
 
-    /// Has the servers and their replicas refuse writes, for good unless `body` fails.
+    /// Makes the servers and their replicas refuse writes, permanently unless `body` fails.
     ///
     /// - Returns: Why one still takes them, which `body` is told too.
     private func withoutWrites(

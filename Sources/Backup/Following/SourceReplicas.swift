@@ -73,7 +73,7 @@ struct SourceReplicas {
         }
         throw .sourceLost(
             "Sentinel could make \(address) a second primary, and it can't be made to refuse writes: \(failure). "
-                + "Fix that, or stop all sentinels. If that replica is gone for good, send each sentinel "
-                + "SENTINEL RESET \(sentinels[0].masterName)")
+                + "Fix that, or stop all sentinels. If that replica was permanently removed, "
+                + "send each sentinel SENTINEL RESET \(sentinels[0].masterName)")
     }
 }

@@ -51,7 +51,7 @@ package enum BackupCommands {
     /// A small element takes a few bytes of records, and as long to insert as 128 bytes take to copy.
     private static let mergeWorkOfByte = 8
 
-    /// Parses `MODE mode receipt`, if the request goes on at `index`.
+    /// Parses `MODE mode receipt`, if the request continues at `index`.
     private static func terms(
         in request: borrowing Request, at index: Int, _ context: borrowing ExecutionContext
     ) throws(CommandError) -> RestoreTerms? {

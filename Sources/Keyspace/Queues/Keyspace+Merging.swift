@@ -39,7 +39,7 @@ extension Keyspace {
         self[stream].removeTooMany()
         self[stream].lookForDone()
         if hasLiveRule {
-            // Its relay goes on, so no event that is on its way is lost.
+            // Its relay continues, so no event in flight is lost.
             skipSequence(of: stream, now: now)
             appendGap(to: stream, now: now)
         } else {
