@@ -159,7 +159,7 @@ package enum FeatureVersion {
     package static let slicedLoans: UInt16 = 16
     /// Followers take read batches in the format of those for spread keys.
     package static let followerBatches: UInt16 = 16
-    /// `SHUTDOWN`, which scripts must not know earlier.
+    /// `SHUTDOWN` and `BGREWRITEAOF`, which scripts must not know earlier.
     package static let shutdown: UInt16 = 16
     /// All nodes refuse the commands that one of them disables with `rename-command`.
     package static let disabledCommands: UInt16 = 16

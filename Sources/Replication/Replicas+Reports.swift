@@ -144,7 +144,7 @@ extension Replicas {
         report.reservedByteCount = snapshots.reserve.byteCount ?? 0
         report.wantedReserveByteCount = snapshots.reserve.wantedByteCount
         report.takingSnapshotCount = snapshots.writers.groups.count
-        report.saves = saves.status
+        (report.saves, report.compactions) = (saves.status, saves.status)
         report.isSnapshotRefused = diskWatch.isSnapshotRefused
         report.outgoingSnapshotCount = snapshots.sender.targets.count
     }

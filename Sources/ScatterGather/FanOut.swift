@@ -16,6 +16,8 @@ package struct FanOut {
         indirect case whileKeysMove(SpreadSweep)
         /// The keys of a read-only transaction may change between its owners' replies.
         indirect case afterConflict(ValidatedRead)
+        /// The value that is read first goes to another database.
+        indirect case inOtherDatabase(DatabaseCopy)
     }
 
     let ticket: ReplyTicket
@@ -41,7 +43,7 @@ package struct FanOut {
         case .afterShardSplit(_, _, let database): database
         case .asOrdinaryKey(_, _, let location): location.database
         case .whileKeysMove, .afterConflict: .whole(0)
-        case nil: .sharded
+        case .inOtherDatabase, nil: .sharded
         }
     }
 
@@ -120,13 +122,17 @@ package struct FanOut {
 
     // MARK: Retries
 
-    /// What follows a round of a ``SpreadSweep`` or a ``ValidatedRead``; `nil` for any other command.
+    /// What follows a round of a ``SpreadSweep``, a ``ValidatedRead`` or a ``DatabaseCopy``; `nil` for any other command.
     mutating func step(
         after replies: SubrequestReplies, now: Instant, using services: inout LoopServices
     ) -> RoundStep? {
         if case .afterConflict(var read) = retry {
             defer { retry = .afterConflict(read) }
             return read.step(after: replies, services)
+        }
+        if case .inOtherDatabase(var copy) = retry {
+            defer { retry = .inOtherDatabase(copy) }
+            return copy.step(after: replies, services.cluster)
         }
         guard case .whileKeysMove(var sweep) = retry else { return nil }
         defer { retry = .whileKeysMove(sweep) }

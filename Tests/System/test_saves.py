@@ -52,6 +52,17 @@ def test_save_returns_once_the_snapshots_exist(nodes):
         assert count_snapshots_with(nodes, number, "foreground") == 2
 
 
+def test_bgrewriteaof_takes_snapshots():
+    with harness.cluster(1, ("cluster.shards=1",)) as single:
+        client = client_of(single, 1)
+        client.set("key", "before the rewrite")
+        taken = client.info("persistence")["martlet_snapshots_taken"]
+        assert client.bgrewriteaof()
+        wait_until(lambda: not client.info("persistence")["aof_rewrite_in_progress"], 20, "the rewrite ends")
+        status = client.info("persistence")
+        assert status["martlet_snapshots_taken"] > taken and (status["aof_rewrites"], status["aof_last_bgrewrite_status"]) == (1, "ok")
+
+
 def test_a_save_in_progress_refuses_or_queues_the_next():
     with harness.cluster(1, ("cluster.shards=1", "journal.segment-size=1mb")) as single, \
             RawClient("127.0.0.1", single.nodes[0]["plain_port"]) as client:

@@ -20,6 +20,15 @@ package enum SaveCommands {
             differs: "See `SAVE`. `SCHEDULE` queues it behind a save in progress.",
             does: .server(.brief), body: .session(.bgsave)),
         Command(
+            "BGREWRITEAOF", "Compacts this node's write-ahead log in the background.",
+            since: "1.0.0", group: .server, complexity: "O(1)",
+            flags: [.admin, .noScript, .noAsyncLoading], featureVersion: FeatureVersion.shutdown,
+            differs: """
+                Takes a snapshot of each replica, and writes no file that Redis can read; \
+                `martlet hand-back` does. A second call is queued. A proxy refuses it.
+                """,
+            does: .server(.brief), body: .session(.bgrewriteaof)),
+        Command(
             "LASTSAVE", "Returns the Unix time of this node's last completed save.",
             since: "1.0.0", group: .server, complexity: "O(1)", flags: [.loading, .stale, .fast],
             tips: "nondeterministic_output", categories: [.admin, .dangerous],

@@ -42,6 +42,7 @@ package enum SessionCommand: UInt8, Sendable, CaseIterable {
     case unwatch
     case save
     case bgsave
+    case bgrewriteaof
     case lastsave
     case shutdown
     case backupCluster

@@ -130,7 +130,7 @@ struct CommandRules: Sendable {
     private static let modulePrefixes = ["bf.", "cf.", "cms.", "tdigest.", "topk.", "ts."]
 
     private static let leftOut = """
-        bgrewriteaof failover migrate move pfdebug pfselftest replicaof restore-asking \
+        failover migrate move pfdebug pfselftest replicaof restore-asking \
         slaveof swapdb module|load module|loadex module|unload \
         cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|delslots \
         cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate \

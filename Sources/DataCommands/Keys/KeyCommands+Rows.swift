@@ -10,8 +10,9 @@ extension KeyCommands {
             complexity: "O(N) for a string of N bytes, or a hash of N fields and values in bytes.",
             flags: [.write, .denyOOM], keys: "RO access, OW update",
             differs: """
-                `DB` must be the selected database, on both ports, because another database may be \
-                on another shard.
+                Another database may be on another shard. So a copy to it reads the source and then \
+                writes the destination, with the limits and events of `DUMP` and `RESTORE`. It is \
+                refused in transactions and scripts, and on the cluster port.
                 """,
             does: .write(.long, .namedKeys, .replace("copy_to"), misses: .first),
             traits: [.copiesFirstKey], body: .write(copy, peek: peekCopy, weigh: weighCopy)),

@@ -64,7 +64,7 @@ extension LoopCore {
             return takeReplicaEvents(now: now)
         case .flush: return `continue`(.flush(number), now: now)
         case .save(let second): return replicas.saves.request(second: second, gather: number)
-        case .backgroundSave(let second, _):
+        case .backgroundSave(let second, _), .compaction(let second, _):
             replicas.saves.request(second: second, gather: nil)
             result = .done
         case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
@@ -396,6 +396,28 @@ extension LoopCore {
             rules: services.connections[index].database.isSharded
                 ? nil : services.cluster.spreadRules)
         return scatter(plan, row: row, for: index, now: now)
+    }
+
+    /// - Returns: `nil` unless the request is a standalone client's `COPY` to another database.
+    @inline(never)
+    mutating func copyToOtherDatabase(
+        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+    ) -> Disposition? {
+        guard services.executor.table.commands[row].traits.contains(.copiesFirstKey),
+            services.connections[index].hasSocket, services.connections[index].isStandaloneClient
+        else { return nil }
+        do throws(CommandError) {
+            let database = services.connections[index].database
+            guard let copy = try DatabaseCopy(request, in: database, services.cluster) else {
+                return nil
+            }
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            return scatter(
+                copy.firstRound(services.cluster), row: row, retry: .inOtherDatabase(copy),
+                for: index, now: now)
+        } catch {
+            return services.refuse(Requester(index), error)
+        }
     }
 
     /// Runs a plan as one command of a client without pending replies. The command is counted when it is answered.

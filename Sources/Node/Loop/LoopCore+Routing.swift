@@ -127,6 +127,11 @@ extension LoopCore {
             if case .refused = disposition { return .executed }
             return disposition
         }
+        if request.count > 4, services.executor.table.rows[found].mayGrow,
+            let disposition = copyToOtherDatabase(request, row: found, from: index, now: now)
+        {
+            return disposition
+        }
         // The client's node chooses the slot, and the shard checks it.
         let verdict =
             services.cluster.spreads(database) && shardSlot == nil

@@ -180,6 +180,10 @@ struct InfoReply {
         section.add("martlet_rdb_last_losses", report.saves.lossCount)
         // The WAL can't be turned off.
         section.add("aof_enabled", 1)
+        section.add("aof_rewrite_in_progress", report.compactions.isRunning ? 1 : 0)
+        section.add("aof_rewrite_scheduled", 0)
+        section.add("aof_last_bgrewrite_status", report.compactions.hasFailed ? "err" : "ok")
+        section.add("aof_rewrites", report.compactions.count)
         section.add("aof_last_write_status", report.impairment.diskState == "ok" ? "ok" : "err")
         section.add("martlet_durability", settings.durability == .sync ? "sync" : "periodic")
         section.add("martlet_disk", report.impairment.diskState)

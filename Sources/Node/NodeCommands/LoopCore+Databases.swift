@@ -33,7 +33,7 @@ extension LoopCore {
                 try DatabaseCommands.checkFlushMode(request)
                 services.logFlush(command, by: index, now: now)
                 return run(.flush, for: index, now: now)
-            case .save, .bgsave:
+            case .save, .bgsave, .bgrewriteaof:
                 return run(try saveQuery(command, request, index, now: now), for: index, now: now)
             case .lastsave: return run(.lastSave, for: index, now: now)
             case .info:
@@ -103,6 +103,11 @@ extension LoopCore {
         guard services.settings.proxyListener == nil else {
             throw CommandError("ERR a proxy holds no data to save: send the command to a node")
         }
+        let (second, status) = (now.wallMilliseconds / 1000, replicas.saves.status)
+        let nextSecond = max(second, status.lastSecond + 1)
+        if command == .bgrewriteaof {
+            return .compaction(second: nextSecond, isQueued: status.isRunning)
+        }
         // A cluster client sends it to the port of each event loop.
         let mayQueue = maySchedule || services.connections[index].seesOneLoop
         if services.settings.rdbLocation != nil {
@@ -117,13 +122,11 @@ extension LoopCore {
                 "SAVE and BGSAVE write no RDB file on this node. To copy one, start it with --dbfilename dump.rdb"
             )
         }
-        let (second, status) = (now.wallMilliseconds / 1000, replicas.saves.status)
         if command == .save { return .save(second: second) }
         guard !status.isRunning || mayQueue else {
             throw CommandError("ERR Background save already in progress")
         }
-        return .backgroundSave(
-            second: max(second, status.lastSecond + 1), isQueued: status.isRunning)
+        return .backgroundSave(second: nextSecond, isQueued: status.isRunning)
     }
 
     private func waitOptions(

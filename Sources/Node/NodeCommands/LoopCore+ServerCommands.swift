@@ -26,7 +26,7 @@ extension LoopCore {
                     && ReplicaReads.mirrorsLeader(for: index, subscribers, services)
                 ? runOverCluster(command, request, row: row, from: index, now: now)
                 : runOverNode(command, request, from: index, now: now)
-        case .flushall, .info, .wait, .waitaof, .save, .bgsave, .lastsave:
+        case .flushall, .info, .wait, .waitaof, .save, .bgsave, .bgrewriteaof, .lastsave:
             return runOverNode(command, request, from: index, now: now)
         case .debug: return debug(request, row: row, for: requester, now: now)
         case .client where request[1].equalsIgnoringCase(text: "tracking"):
@@ -183,7 +183,8 @@ extension LoopCore {
             .randomkey, .scan, .scripts, .watch, .backupShard, .backupRead, .backupWrite,
             .spreadCheck, .spreadSet,
             .subscribe, .unsubscribe, .psubscribe, .punsubscribe, .ssubscribe, .sunsubscribe,
-            .pubsub, .monitor, .memory, .acl, .save, .bgsave, .lastsave, .replication,
+            .pubsub, .monitor, .memory, .acl, .save, .bgsave, .bgrewriteaof, .lastsave,
+            .replication,
             .backupRecord, .shutdown:
             preconditionFailure("\(command) is not answered by one loop alone")
         }

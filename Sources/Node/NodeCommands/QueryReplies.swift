@@ -29,6 +29,9 @@ enum QueryReplies {
             services.connections.writer.simple("Background saving started")
         case (.backgroundSave, _), (.saveRDB, .count):
             services.connections.writer.simple("Background saving scheduled")
+        case (.compaction(_, let isQueued), _):
+            services.connections.writer.simple(
+                "Background append only file rewriting \(isQueued ? "scheduled" : "started")")
         case (.shutdown, _):
             services.connections.writer.error("ERR Errors trying to SHUTDOWN. Check logs.")
         case (.fsyncs(let options), .count(let count)):

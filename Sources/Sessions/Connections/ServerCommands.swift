@@ -45,7 +45,7 @@ package struct ServerCommands: Sendable {
     package static func include(_ command: Command) -> Bool {
         switch command.sessionCommand {
         case .info, .config, .acl, .scripts, .slowlog, .latency, .memory, .pubsub: true
-        case .bgsave, .lastsave, .auth: true
+        case .bgsave, .bgrewriteaof, .lastsave, .auth: true
         case .client: !command.traits.contains(.changesReplies)
         default: false
         }

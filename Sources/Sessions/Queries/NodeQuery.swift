@@ -11,6 +11,8 @@ package enum NodeQuery: Sendable {
     /// Snapshot every replica; `second` becomes the reply to `LASTSAVE`.
     case save(second: Int64)
     case backgroundSave(second: Int64, isQueued: Bool)
+    /// The same for `BGREWRITEAOF`.
+    case compaction(second: Int64, isQueued: Bool)
     /// Write the node's RDB file instead. The result counts the saves that a `BGSAVE` is queued behind.
     case saveRDB(RDBSaveMode)
     case lastSave

@@ -65,6 +65,8 @@ package struct LoopReport: Sendable {
     /// Snapshots that are being taken.
     package var takingSnapshotCount = 0
     package var saves = SaveStatus(lastSecond: 0)
+    /// Snapshots on request. They are also the ``saves`` of a node without an RDB file.
+    package var compactions = SaveStatus(lastSecond: 0)
     /// Whether the disk had no space for the last snapshot.
     package var isSnapshotRefused = false
     /// How much of the disk is reserved for snapshots, and how much should be.
@@ -216,6 +218,7 @@ package struct LoopReport: Sendable {
         keyspace.add(other.keyspace)
         peakByteCount = max(peakByteCount, other.peakByteCount)
         saves.add(other.saves)
+        compactions.add(other.compactions)
         isSnapshotRefused = isSnapshotRefused || other.isSnapshotRefused
         usage = usage ?? other.usage
         systemByteCount = max(systemByteCount, other.systemByteCount)
