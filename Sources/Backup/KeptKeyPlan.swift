@@ -34,7 +34,8 @@ package struct KeptKeyPlan: Sendable {
         {
             throw .refused(
                 "nothing was restored: the backup has lists, so --merge-queues needs the end from which workers take jobs: "
-                    + "--pop-from right for Sidekiq, Celery and BullMQ, or --pop-from left for RQ")
+                    + "--pop-from right for Sidekiq, Celery and BullMQ, or --pop-from left for RQ and Dramatiq"
+            )
         }
         let targets = rows.map { isSharded && $0.database == .whole(0) ? .sharded : $0.database }
         if prefix.isEmpty, let database, targets.contains(database) {
@@ -46,6 +47,12 @@ package struct KeptKeyPlan: Sendable {
 }
 
 extension SnapshotPieces.Piece {
-    /// Whether it is of a list, or of a stream that is no partition.
-    var isQueue: Bool { type == .list || type == .stream && !PartitionKey.isOne(key.span) }
+    /// Whether it is of a list, of a stream that is no partition, or of the hash in which Dramatiq keeps a queue's messages.
+    var isQueue: Bool {
+        type == .list || type == .stream && !PartitionKey.isOne(key.span)
+            || type == .hash && key.suffix(5).elementsEqual(".msgs".utf8)
+    }
+
+    /// Whether workers may take a job from it, whose data is in other keys.
+    var mayNameJobs: Bool { [.list, .stream, .sortedSet].contains(type) }
 }

@@ -5,12 +5,14 @@ import Primitives
 struct KeyRestorer {
     /// The keys that one reading of the backup writes.
     private enum Pass {
-        case everything, streamNames, partitions, otherKeys
+        case everything, streamNames, partitions, otherKeys, queues
 
         /// Partitions are useless if their stream's name is taken, so the names go first. A stream is incomplete
-        /// until its partitions follow, so they precede the other keys.
-        static func all(claimingStreams: Bool) -> [Pass] {
-            claimingStreams ? [.streamNames, .partitions, .otherKeys] : [.everything]
+        /// until its partitions follow, so they precede the other keys. Running workers drop a job whose data is
+        /// missing, so queues come last.
+        static func all(besideClients: Bool, hasShardedStreams: Bool) -> [Pass] {
+            guard besideClients else { return [.everything] }
+            return (hasShardedStreams ? [.streamNames, .partitions] : []) + [.otherKeys, .queues]
         }
 
         func takes(_ piece: SnapshotPieces.Piece) -> Bool {
@@ -19,7 +21,8 @@ struct KeyRestorer {
             case .streamNames: KeySelection.isStreamName(piece)
             case .partitions:
                 KeySelection.stream(of: piece) != nil && !KeySelection.isStreamName(piece)
-            case .otherKeys: KeySelection.stream(of: piece) == nil
+            case .otherKeys: KeySelection.stream(of: piece) == nil && !piece.mayNameJobs
+            case .queues: KeySelection.stream(of: piece) == nil && piece.mayNameJobs
             }
         }
     }
@@ -78,7 +81,9 @@ struct KeyRestorer {
             movedQueues = try receipts.restoredQueues(
                 in: input, selection, options, caller, onlyMoved: true)
         }
-        for pass in Pass.all(claimingStreams: caller.keepsExisting && selection.hasShardedStreams) {
+        for pass in Pass.all(
+            besideClients: caller.keepsExisting, hasShardedStreams: selection.hasShardedStreams)
+        {
             _ = try BackupContents.read(input, extending: ttlExtension) {
                 piece, database throws(BackupFailure) in
                 guard pass.takes(piece) else { return }

@@ -7,7 +7,8 @@ import Topology
 /// Refuses a restore that would run out of memory midway.
 ///
 /// It counts only what is going to be written, so a restore that passes can still fail: clients write too, and copies of kept
-/// keys are not counted.
+/// keys are not counted. Under an eviction policy it checks only a restore with such copies, and counts them all, because they
+/// would displace newer keys.
 struct MemoryCheck {
     private struct Node {
         let address: Address
@@ -30,8 +31,9 @@ struct MemoryCheck {
     /// The backup's rules, if the restore sets them.
     private var newRules: SpreadRules?
     private var nodes: [Node] = []
+    private var wouldEvict = false
 
-    /// `nil` if the cluster would evict keys instead, or the user may not ask.
+    /// `nil` if the cluster may evict keys instead.
     init?(
         _ caller: ClusterCaller, _ backup: BackupSummary,
         _ options: Restorer.Options, _ selection: KeySelection, hasKeys: Bool
@@ -40,7 +42,8 @@ struct MemoryCheck {
             caller, backup, options, selection
         )
         keepsKeys = hasKeys && options.existing == .keep
-        guard try !evicts() else { return nil }
+        wouldEvict = try evicts()
+        guard !wouldEvict || keepsKeys && options.keptKeys.copies else { return nil }
         if !options.isKeysOnly, !hasKeys, !caller.spreadRules.isActive {
             newRules = try? SpreadRules().changing(
                 to: SpreadRules(among: backup.header.parameters).goal)
@@ -59,7 +62,7 @@ struct MemoryCheck {
             + backup.keyCount * Self.mostKeyByteCount
         guard nodes.contains(where: { $0.usedByteCount + most > $0.limit }) else { return }
         var worst = try shortage(input, ttlExtension, now: now) { _, _ in true }
-        if worst != nil, options.existing == .keep {
+        if worst != nil, options.existing == .keep, !wouldEvict {
             // Only now, because it takes a snapshot of every shard.
             guard let held = try? HeldKeys(caller, visit: { _, _ in }, report: { _ in }),
                 let restored = try? receipts?.restoredQueues(
@@ -76,12 +79,15 @@ struct MemoryCheck {
         }
         guard let (node, needed) = worst else { return }
         let total = node.usedByteCount + needed
+        let needs = keepsKeys && !wouldEvict ? "missing data needs" : "backup needs"
         throw .unavailable(
-            "nothing was restored: the \(keepsKeys ? "missing data needs" : "backup needs") \(Self.text(needed)) on "
+            "nothing was restored: the \(needs) \(Self.text(needed)) on "
                 + "\(node.address), \(keepsKeys ? "which uses \(Self.text(node.usedByteCount)) and has" : "which has") a "
                 + "memory limit of \(Self.text(node.limit)). Raise it with CONFIG SET maxmemory "
                 + "\((total + total / 8) >> 20 + 1)mb if the nodes have the RAM, or select fewer keys with --db or --match. "
-                + "--skip-memory-check writes keys until memory is full")
+                + (wouldEvict
+                    ? "--skip-memory-check evicts newer keys to make room for the copies"
+                    : "--skip-memory-check writes keys until memory is full"))
     }
 
     private static func text(_ byteCount: Int) -> String {

@@ -56,7 +56,7 @@ extension Keyspace {
     /// touches `key`. Locks and cache leases are not restored: a later holder may have come and gone, and their
     /// tokens must not become valid again.
     ///
-    /// With `terms`, the value may instead be merged with an existing list or stream, at most once.
+    /// With `terms`, the value may instead be merged with an existing list, stream or hash, at most once.
     ///
     /// - Returns: `nil` if the earlier parts are missing.
     package mutating func restoreIfAbsent(
@@ -76,7 +76,7 @@ extension Keyspace {
         // Staging a large value only to compare it would need its memory twice.
         let isCompared =
             offset == 0 && isLast && (place.type == .sharding || terms != nil && place.isPresent)
-        let mayMerge = mode.merges && (place.type == .list || place.type == .stream)
+        let mayMerge = mode.merges && [.list, .stream, .hash].contains(place.type)
         if place.isPresent || isLeased, !isCompared, !mayMerge {
             if remove(&staged) { dropPartlyRestored() }
             return .exists
@@ -118,6 +118,7 @@ extension Keyspace {
             if entry.type == .list {
                 return merge(list: entry, atLeft: mode == .mergeLeft, into: key, at: &place)
             }
+            if entry.type == .hash { return merge(hash: entry, into: key, at: &place) }
             if entry.type == .stream {
                 return merge(stream: entry, at: &place, featureVersion: featureVersion)
             }

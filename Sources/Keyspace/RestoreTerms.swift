@@ -5,7 +5,8 @@ package struct RestoreTerms: Sendable {
         case keep = "KEEP"
         /// The same for a key under another name. A stream loses its capture rule, which would duplicate the original's events.
         case copy = "COPY"
-        /// The old entries go in front of those of an existing list or stream. A list's consumers pop from this end.
+        /// The old entries go in front of those of an existing list or stream, and a hash gets the fields that it lacks.
+        /// A list's consumers pop from this end.
         case mergeLeft = "LEFT"
         case mergeRight = "RIGHT"
 

@@ -272,13 +272,54 @@ def test_a_sharded_stream_is_copied_into_another_database(nodes, client, connect
     assert "partitions" not in martlet("restore", "--verify", "-", stdin=backup(connect)), "none is missing or orphaned"
 
 
+def test_a_waiting_worker_finds_the_data_of_each_restored_job(nodes, client, flush):
+    names = [f"queue:{number}" for number in range(20)]
+    client.mset({f"job:{number}": b"x" * 1000 for number in range(5000)})
+    for name in names:
+        client.rpush(name, "job")
+    restore = flush()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        def work():
+            worker = database(nodes, 0)
+            worker.blpop(names, 50)
+            return worker.exists(*(f"job:{number}" for number in range(5000)))
+
+        found = pool.submit(work)
+        restore("--merge-queues", "--pop-from", "left")
+        assert found.result() == 5000
+
+
+def test_the_messages_of_dramatiq_return_with_their_queue(client, flush):
+    def send(numbers):
+        for number in numbers:
+            client.pipeline().hset("dramatiq:default.msgs", number, f"message {number}").rpush("dramatiq:default", number).execute()
+
+    send(range(50))
+    client.hset("session", "user", "old")
+    restore = flush()
+    send(range(50, 55))
+    client.hset("session", "cart", "new")
+    restore("--merge-queues", "--pop-from", "left")
+    assert client.hmget("dramatiq:default.msgs", client.lrange("dramatiq:default", 0, -1)) == [b"message %d" % number for number in range(55)]
+    assert client.hkeys("session") == [b"cart"]
+    client.hdel("dramatiq:default.msgs", 0)
+    restore("--merge-queues", "--pop-from", "left")
+    assert client.hlen("dramatiq:default.msgs") == 54
+
+
+def database_memory(client):
+    """The figure is that of the client's node, whose replica may lag."""
+    wait_until(lambda: client.memory_stats()["keys.count"] == client.dbsize(), 10, "the replica has all keys")
+    return client.info("memory")["martlet_database_memory"]
+
+
 def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
     with client.pipeline(transaction=False) as pipeline:
         for number in range(3000):
             pipeline.set(f"string:{number}", b"x" * 1000).hset(f"hash:{number}", mapping={"a": 1, "b": 2})
         pipeline.zadd("scores", {f"member:{number}": number for number in range(20_000)}).rpush("jobs", *LARGE).execute()
     client.config_set("timeout", 777)
-    used = client.info("memory")["martlet_database_memory"]
+    used = database_memory(client)
     restore = flush()
     client.config_set("timeout", 0, "maxmemory", used * 8 // 10)
     try:
@@ -299,6 +340,21 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
         assert client.dbsize() == 6002
     finally:
         client.config_set("maxmemory", 0)
+
+
+def test_copies_of_old_versions_evict_no_newer_key(client, flush):
+    names = [f"key:{number}" for number in range(3000)]
+    client.mset(dict.fromkeys(names, b"o" * 1000))
+    used = database_memory(client)
+    restore = flush()
+    client.mset(dict.fromkeys(names, b"n" * 1000))
+    wait_until(lambda: not client.info("memory")["lazyfree_pending_objects"], 10, "the flushed keys are freed")
+    client.config_set("maxmemory", used * 3 // 2, "maxmemory-policy", "allkeys-lru")
+    try:
+        assert "evicts newer keys" in restore("--kept-prefix", "old:", status=69)
+        assert client.dbsize() == client.exists(*names) == len(names)
+    finally:
+        client.config_set("maxmemory", 0, "maxmemory-policy", "noeviction")
 
 
 def test_a_merge_that_cannot_fit_leaves_the_memory_to_clients(client, flush):

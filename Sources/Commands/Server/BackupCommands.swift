@@ -86,7 +86,7 @@ package enum BackupCommands {
             transfer = try request[next + 1].integerArgument()
         }
         var place = context.locate(request[2], in: keyspace)
-        if isLast, terms?.mode.merges == true, place.type == .list || place.type == .stream {
+        if isLast, terms?.mode.merges == true, [.list, .stream, .hash].contains(place.type) {
             let work =
                 (offset + request[4].count) * mergeWorkOfByte
                 + (place.type == .stream ? keyspace.copiedByteCount(at: place) : 0)

@@ -21,6 +21,20 @@ extension Keyspace {
         return .merged
     }
 
+    /// Adds the fields that the hash lacks.
+    ///
+    /// - Complexity: O(fields of `old`).
+    mutating func merge(hash old: Entry, into key: Span<UInt8>, at place: inout Place)
+        -> RestoreResult
+    {
+        defer { bury(old) }
+        HashValue.forEachField(of: old) { name, value, deadline in
+            guard deadline > place.now, fieldDeadline(name, at: place) == nil else { return }
+            setField(name, to: value, deadline: deadline, of: key, at: &place)
+        }
+        return .merged
+    }
+
     /// - Complexity: O(live entries + old entries that a group has read past).
     mutating func merge(stream old: Entry, at place: inout Place, featureVersion: UInt16)
         -> RestoreResult
