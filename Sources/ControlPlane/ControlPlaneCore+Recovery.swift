@@ -27,7 +27,8 @@ extension ControlPlaneCore {
             return "this node has no cluster data: connect to one that has"
         }
         if let node = lost.first(where: { !isSilent($0) }) {
-            return "node \(label(node)) is reachable, so it isn't lost"
+            return "node \(label(node)) is reachable, so it isn't lost. "
+                + "If it has only just stopped, repeat the command in ten seconds"
         }
         if !lost.isEmpty, !lost.contains(where: { known.nodes[$0] != nil }) {
             return "there is no node \(lost.map { label($0) }.joined(separator: ", "))"

@@ -212,6 +212,7 @@ package struct ControlPlaneCore: ~Copyable {
             noteOtherSecret(kind, at: source, now: now.boot, into: &effects)
             return
         }
+        admission.forgetStranger(at: source)
         switch kind {
         case .gossip:
             var news: [GossipEffect] = []

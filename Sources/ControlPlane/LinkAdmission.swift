@@ -175,6 +175,11 @@ struct LinkAdmission: Sendable {
         return true
     }
 
+    /// A datagram from this address could be decrypted, so its secret has been corrected.
+    mutating func forgetStranger(at address: Address) {
+        if lastStranger?.address == address { lastStranger = nil }
+    }
+
     func stranger(now: Instant) -> Address? {
         lastStranger.flatMap {
             now.milliseconds(since: $0.heardAt) < Self.strangerMilliseconds ? $0.address : nil

@@ -89,6 +89,8 @@ extension ImportCommand {
             case .found(let address, let summary):
                 show(summary, of: "\(address)")
                 reasons.formUnion(summary.leftOut.map(\.reason))
+            case .checkingReplica(let address):
+                Console.print("Checking the source's replica \(address).")
             case .following(let removedCount):
                 if removedCount > 0 {
                     Console.print(

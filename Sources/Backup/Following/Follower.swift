@@ -39,6 +39,8 @@ package final class Follower {
         case trouble(String)
         /// The sentinels that monitor the source, at a cutover.
         case sentinels([Address])
+        /// A replica is being asked, which takes until the timeout if it hangs.
+        case checkingReplica(Address)
         /// The server is about to refuse writes, a replica once it is promoted; the commands undo that.
         case stopping(Address, isReplica: Bool, undo: [String])
         /// The server has saved that refusal in its configuration file.
@@ -444,7 +446,7 @@ package final class Follower {
         -> [SourceReplicas]
     {
         try sources.map { source throws(BackupFailure) in
-            try SourceReplicas(of: source.server, sentinels: sentinels)
+            try SourceReplicas(of: source.server, sentinels: sentinels, tell: tell)
         }
     }
 

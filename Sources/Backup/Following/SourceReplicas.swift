@@ -17,7 +17,9 @@ struct SourceReplicas {
     var areMonitored: Bool { !sentinels.isEmpty }
 
     /// Finds the connected replicas, and those that only the sentinels remember. Changes nothing.
-    init(of primary: SourceServer, sentinels: [SourceSentinel]) throws(BackupFailure) {
+    init(of primary: SourceServer, sentinels: [SourceSentinel], tell: (Follower.Event) -> Void)
+        throws(BackupFailure)
+    {
         (self.primary, self.sentinels) = (primary, sentinels)
         let info = try primary.info("default")
         var listed: [SourceSentinel.Replica] = []
@@ -29,6 +31,7 @@ struct SourceReplicas {
         }
         var (addresses, runIDs) = (Set<Address>(), Set<Substring?>())
         for address in listed.map(\.address) where addresses.insert(address).inserted {
+            tell(.checkingReplica(address))
             let replica = Replica(
                 server: primary.replica(at: address),
                 isPromotable: listed.contains { $0.address == address && $0.isPromotable })

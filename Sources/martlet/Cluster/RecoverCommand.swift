@@ -14,7 +14,7 @@ struct ClusterRecoverCommand: ParsableCommand {
             A shard that has lost quorum stays unavailable, because its surviving replicas may lack \
             acknowledged writes. This command lists the missing nodes and what may be lost, asks for \
             confirmation, and restarts such shards from the surviving replicas. Shards with a leader are not \
-            affected. Afterwards, replace the lost nodes (martlet cluster replace).
+            affected. Afterwards, start an empty node for each lost one.
 
             \(ClusterRecoverCommand.otherCommand)
 
@@ -60,7 +60,8 @@ struct ClusterRecoverCommand: ParsableCommand {
         Console.print("Every shard has a leader again.")
         if !lost.isEmpty {
             Console.print(
-                "Now replace each lost node: start an empty node, then run\n"
+                "Now start an empty node for each lost one. The cluster gives them the replicas after a minute, and drops the "
+                    + "lost nodes. To replace one at once, run\n"
                     + lost.map { "  martlet cluster replace \($0.id) NEW" }
                     .joined(separator: "\n"))
         }
