@@ -24,6 +24,7 @@ package final class WholeSplit {
             source.dropPartlyRestored()
             // `leaving` holds addresses of entries.
             source.defragmenter = Defragmenter()
+            heir.flushedAt = source.flushedAt
             (heir.era, heir.snapshotTime, heir.halfLife) = (
                 source.era, source.snapshotTime, source.halfLife
             )

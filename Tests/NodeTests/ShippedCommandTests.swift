@@ -71,6 +71,20 @@ struct ShippedCommandTests {
         expect(rig.stateHash(0, group: 2), equals: rig.stateHash(1, group: 2))
     }
 
+    @Test func aRecentSnapshotMayHideAFlush() throws {
+        let home = try machine(on: 0, group: 1)
+        func readsThroughHome() -> Bool {
+            let before = home.ledger.takenCount
+            expect(run(["MULTI"], ["GET", key], ["GET", "home"], ["EXEC"]).hasSuffix("$-1\r\n"))
+            return home.ledger.takenCount > before
+        }
+        expect(!readsThroughHome())
+        try machine(on: 1, group: 2).setSnapshotTime(rig.now.wallMilliseconds)
+        expect(readsThroughHome())
+        rig.advance(milliseconds: 2100)
+        expect(!readsThroughHome())
+    }
+
     @Test func noReadSeesTheKeyBeforeItsCommit() throws {
         try decideWithoutOwner(["INCR", key], ["INCR", "home"], reply: "*2\r\n:1\r\n:1\r\n")
         expect(
