@@ -246,12 +246,21 @@ extension World {
     /// A request that seemed lost may have given two nodes the same successor. The second would wait for `cluster.join-delay`.
     private func replaceTakenSuccessors() {
         for (node, departure) in metadata.departures {
-            guard let successor = departure.successor, let spare,
+            guard let successor = departure.successor,
                 metadata.shards.values.contains(where: {
                     !$0.isMoving && $0.replica(on: node) != nil && $0.replica(on: successor) != nil
                 })
             else { continue }
-            request(.replace(node, by: spare))
+            if let spare { request(.replace(node, by: spare)) } else { reuseRemovedMachine() }
+        }
+    }
+
+    /// Starts an empty node on the machine of a removed one.
+    private func reuseRemovedMachine() {
+        for (index, machine) in nodes.enumerated() where machine.process == nil {
+            guard let id = machine.lastID, metadata.removedNodes.contains(id), lostNodes[id] == nil
+            else { continue }
+            return emptyDisks(index, id)
         }
     }
 
