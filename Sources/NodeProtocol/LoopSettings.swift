@@ -65,8 +65,10 @@ package struct LoopSettings: Sendable {
     package var turnWorkByteCount = 4 << 20
     /// The ``CommandReport/work`` after which a request continues on a worker thread.
     package var inlineWork = ExecutionContext.standardInlineWork
-    /// The work of one slice of a large value that changes shards.
-    package var loanSliceWork = ExecutionContext.standardInlineWork / 2
+    /// The work of the first slice of a large value that changes shards, and the most to which later ones double. The
+    /// simulator begins low, so that values of any size take a few slices.
+    package var loanSliceWork =
+        ExecutionContext.standardInlineWork / 2...ExecutionContext.standardInlineWork / 2
     /// The memory that the process can have (``ScriptHeadroom``); `nil`: scripts get the least limit.
     package var processByteLimit: Int?
     /// For the simulator: a fixed allowance of scripts in bytes, instead of one by free memory.

@@ -29,7 +29,7 @@ struct SlicedLoanTests {
 
     init() throws {
         // Five members in a slice.
-        rig = try ClusterRig { $1.loanSliceWork = 7000 }
+        rig = try ClusterRig { $1.loanSliceWork = 7000...7000 }
         rig.link()
         rig.lead(1, group: 2)
         let change = ParameterChange(
@@ -166,6 +166,39 @@ struct SlicedLoanTests {
         expect(stagedCount(on: Int(group) - 1, group: group), equals: 10)
         rig.advance(milliseconds: 3000)
         expect(rig.take(client), equals: ":1\r\n")
+        expectOneRun()
+    }
+
+    /// Lets one slice pass every 200 ms.
+    private func runSlowly(milliseconds: Int) {
+        for _ in 0..<milliseconds / 200 {
+            let before = stagedCount(on: 0, group: 1)
+            rig.busyWALs = []
+            rig.delivers = { _, _, _ in
+                if stagedCount(on: 0, group: 1) != before { rig.busyWALs = [0, 1, 2] }
+                return true
+            }
+            rig.advance(milliseconds: 200)
+        }
+        (rig.busyWALs, rig.delivers) = ([], { _, _, _ in true })
+    }
+
+    @Test(
+        "requests that need the value outwait their timeout",
+        arguments: [
+            [["DBSIZE"]], [["ZCARD", large]],
+            [["MULTI"], ["ZCARD", large], ["GET", "a"], ["EXEC"]],
+        ])
+    func patience(requests: [[String]]) throws {
+        let other = rig.connect(2, .plain)
+        rig.receive([Self.script], on: client)
+        runSlowly(milliseconds: 2000)
+        rig.receive(requests, on: other)
+        runSlowly(milliseconds: 8000)
+        try require(machine(on: 1, group: 2)?.ledger.isEmpty == false)
+        rig.advance(milliseconds: 1000)
+        let replies = rig.take(other)
+        expect(!replies.contains("CLUSTERDOWN") && replies.contains(":"), "\(replies)")
         expectOneRun()
     }
 

@@ -26,7 +26,7 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     /// Runs reads without freezing their keys. The client's node sends it, and `validate` too.
     case peek
     case validate
-    /// Returns a part of a frozen value that `read` has left out for its size.
+    /// Returns a part of a frozen value that `read` has left out for its size. Without a key, it says that slices are passing.
     case slice
     /// Keeps such a part for the `take` or `return` that follows the last one.
     case stage

@@ -2,6 +2,7 @@ import Commands
 import Keyspace
 import NodeProtocol
 import Primitives
+import ScatterGather
 import Sessions
 import ShardState
 import Topology
@@ -22,6 +23,7 @@ struct KeyBorrower {
         case open(UInt64)
         case commit(UInt64, ClosedRange<SlotID>)
         case relay(UInt64)
+        case announceRelay
         case take(UInt64)
         case close(UInt64)
         case collect(UInt64, keys: [[UInt8]])
@@ -41,7 +43,7 @@ struct KeyBorrower {
         let decisions: LoanDecisions
         let time: Int64
         /// 0 while some node can't send values in slices.
-        let sliceWork: Int
+        let sliceWork: ClosedRange<Int>
         let isPaused: Bool
         let fault: NodeFault?
     }
@@ -70,7 +72,7 @@ struct KeyBorrower {
         var relayedAt = Instant.zero
         /// Whether it carries so many slices that other loans don't wait for it.
         var isBulky = false
-        /// Whether it started although a holder was waiting for a bulky loan.
+        /// Whether it started although a holder was waiting for a bulky loan. It must then not become one.
         var hasPassedHolder = false
         /// The keys that are still to be read from their owners, or returned to them.
         var remaining: [[UInt8]] = []
@@ -95,6 +97,7 @@ struct KeyBorrower {
     private static let takeByteCount = 4 << 20
     /// How many loans may have a slice on its way. More would lengthen the event loops' turns.
     private static let relayLimit = 2
+    private static let announceMilliseconds = 250
     /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
     private static let clockSlackMilliseconds: Int64 = 20
 
@@ -110,6 +113,7 @@ struct KeyBorrower {
     private var beginAt: Instant? = .zero
     private var voidAt = SortedMap<GroupID, Instant>()
     private var nextCheckAt = Instant.zero
+    private var announcedAt = Instant.zero
     /// How long owners may take to lend. It grows while they miss it, as they do with slow disks.
     private var patienceMilliseconds = Self.patience.lowerBound
     /// The owners that an overdue loan is waiting for. No new loan involves them.
@@ -187,6 +191,7 @@ struct KeyBorrower {
             nextCheckAt = now.advanced(milliseconds: Self.retryMilliseconds)
             wants.removeSilent(now: now)
             sendVoids(through: lastID, cluster, now: now)
+            announceRelays(cluster, now: now)
             isolateLateOwners(unanswered(), cluster, now: now, isReachable: isReachable)
         }
         for id in loans.keys { advance(id, cluster, now: now) }
@@ -197,7 +202,7 @@ struct KeyBorrower {
         if isFree, isLoanWanted(now: now) {
             // A holder has to wait for a bulky loan anyway, and must not stop other requests meanwhile.
             let hasTurn = holds.takeTurn(now: now)
-            if hasTurn || loans.contains(where: { $1.isBulky && !$1.hasPassedHolder }) {
+            if hasTurn || loans.contains(where: { $1.isBulky }) {
                 start(lastID + 1, hasTurn: hasTurn, cluster, now: now, isReachable: isReachable)
             }
         }
@@ -286,8 +291,11 @@ struct KeyBorrower {
         if !batch.allSatisfy(isAvailable) { batch = [] }
         // A large key moves alone. The requests follow at once, in the next loan.
         let isBulky = !batch.isEmpty && isBulky(byteCount: mover.nextByteCount)
-        let takesMore = wants.assign(to: id, keys: &keys, round: &round) { want in
-            !isBulky && want.keys.allSatisfy(isAvailable)
+        let bulkyKeys = busy.filter(\.isBulky).map(\.keys)
+        let takesMore = wants.assign(
+            to: id, keys: &keys, round: &round, bulkyKeys: bulkyKeys, now: now
+        ) { want in
+            !isBulky && (hasTurn || !want.isBulky) && want.keys.allSatisfy(isAvailable)
                 && (want.plan?.parts ?? []).allSatisfy {
                     isPrompt($0.slots.lowerBound) && (busy.isEmpty || $0.keys.allSatisfy(isFree))
                 }
@@ -355,7 +363,7 @@ struct KeyBorrower {
         where !loan.isBulky && !loan.relay.isEmpty && isBulky(byteCount: loan.byteCount):
             // The loan starts again without the large values if they would delay other keys.
             let found = wants.markBulky(in: id, needing: NameTable(loan.relay.largeKeys))
-            if found.isNew, found.hasOthers || loan.batch != nil {
+            if loan.hasPassedHolder || found.isNew && (found.hasOthers || loan.batch != nil) {
                 return beginReturn(of: id, keepsPlans: true, now: now)
             }
             loans[id]?.isBulky = true
@@ -409,7 +417,8 @@ struct KeyBorrower {
 
     /// Whether so many bytes take several slices.
     private func isBulky(byteCount: Int) -> Bool {
-        home.sliceWork > 0 && byteCount * Keyspace.transferWorkOfByte > home.sliceWork
+        home.sliceWork.lowerBound > 0
+            && byteCount * Keyspace.transferWorkOfByte > home.sliceWork.lowerBound
     }
 
     /// With `keepsPlans`, shipped requests keep what the loan has shown of their size.
@@ -448,6 +457,27 @@ struct KeyBorrower {
                 [KeyLoanRequest(.void, id: id, names: spared.map(KeyLoanRequest.name))],
                 to: SlotID(last), .void(group))
         }
+    }
+
+    /// While slices keep passing, tells the shards with frozen keys that their requests should keep waiting.
+    private mutating func announceRelays(_ cluster: borrowing ClusterView, now: Instant) {
+        guard now.milliseconds(since: announcedAt) >= Self.announceMilliseconds,
+            loans.contains(where: { $1.relayedAt > announcedAt })
+        else { return }
+        var slots = SortedMap<GroupID, SlotID>()
+        for loan in loans.values
+        where !loan.relay.isEmpty
+            && now.milliseconds(since: loan.startedAt) >= Self.announceMilliseconds
+        {
+            let owners =
+                loan.round.isEmpty
+                ? loan.keys.items.map { Self.slot(of: $0.name) } : cluster.shardSlots
+            for slot in owners + [SpreadRules.homeSlot] {
+                slots[cluster.metadata.shard(of: slot) ?? .metadata] = slot
+            }
+        }
+        if !slots.isEmpty { announcedAt = now }
+        for slot in slots.values { send([KeyLoanRequest(.slice)], to: slot, .announceRelay) }
     }
 
     // MARK: Replies
@@ -490,6 +520,7 @@ struct KeyBorrower {
                 beginReturn(
                     of: id, obstacle: "\(error) Shard \(group ?? .metadata) has no room", now: now)
             }
+        case .announceRelay: break
         case .relay(let id): receive(relayed: bytes, in: id, now: now)
         case .take(let id):
             let isTaken = answers.allSatisfy { $0.error == nil }
@@ -562,13 +593,7 @@ struct KeyBorrower {
         guard let outcome = loans[id]?.relay.receive(reply), let phase = loans[id]?.phase else {
             return
         }
-        if reply != nil {
-            loans[id]?.relayedAt = now
-            // Loans that wait for their turn in the relay make progress too.
-            for (other, loan) in loans where other == id || !loan.relay.isEmpty {
-                wants.noteTransfer(of: other, holding: loan.keys, now: now)
-            }
-        }
+        if reply != nil { loans[id]?.relayedAt = now }
         switch outcome {
         case .underWay: loans[id]?.callCount -= 1
         case .staged(let shipment) where phase == .returning:
@@ -684,10 +709,11 @@ struct KeyBorrower {
         else { return }
         let isReturning = loan.phase == .returning
         switch loan.relay.nextStep(now: now) {
-        case .read(let key, let position):
+        case .read(let key, let position, let number):
             var payload: [UInt8] = []
             position.encode(into: &payload)
-            let terms = KeyLoanRequest.ReadTerms(returnsFirst: true, sliceWork: home.sliceWork)
+            let work = min(home.sliceWork.lowerBound << min(number, 16), home.sliceWork.upperBound)
+            let terms = KeyLoanRequest.ReadTerms(returnsFirst: true, sliceWork: work)
             let request = KeyLoanRequest(.slice, id: id, number: terms.number, names: [key])
             let source = isReturning ? SpreadRules.homeSlot : Self.slot(of: key)
             outgoing.append(([words(request, payload)], source, .relay(id)))
@@ -699,7 +725,8 @@ struct KeyBorrower {
     }
 
     private func read(_ keys: [[UInt8]], in id: UInt64, returnsFirst: Bool) -> KeyLoanRequest {
-        let terms = KeyLoanRequest.ReadTerms(returnsFirst: returnsFirst, sliceWork: home.sliceWork)
+        let terms = KeyLoanRequest.ReadTerms(
+            returnsFirst: returnsFirst, sliceWork: home.sliceWork.lowerBound)
         return KeyLoanRequest(.read, id: id, number: terms.number, names: keys)
     }
 

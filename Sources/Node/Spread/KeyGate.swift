@@ -61,7 +61,7 @@ struct KeyGate {
     private var nextSweepAt = Instant.zero
     /// By shard: until when no client may begin a long request, because a step waits for the present one.
     private var longRequestsYieldUntil = SortedMap<ShardIndex, Instant>()
-    /// By owner: until when requests for frozen keys don't time out, because slices of a large value keep passing.
+    /// By shard: until when requests may wait longer, because a loan of its keys is busy with a large value.
     private var transfersUntil = SortedMap<ShardIndex, Instant>()
 
     /// Whether a simple request may skip ``verdict(on:_:at:on:for:_:now:_:_:)``.
@@ -279,9 +279,7 @@ struct KeyGate {
         if ownership.hasForeignKey, !machine.isHome { return isBehind ? .giveWay : .detour }
         if let refusal = ownership.refusal { return .refuse(refusal) }
         if ownership.lacksKeys {
-            guard machine.isHome else {
-                return now < transfersUntil[shard] ?? .zero ? .giveWay : .wait
-            }
+            guard machine.isHome else { return .wait }
             guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
                 return .refuse(.loanTooLarge)
             }
@@ -385,10 +383,10 @@ struct KeyGate {
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
         case .open: note = .open(loan: loan.id)
-        case .slice, .stage:
-            guard !machine.isHome else { break }
+        case .slice where loan.names.isEmpty:
             transfersUntil[shard] = now.advanced(milliseconds: KeyWants.transferMilliseconds.step)
-        case .room, .read, .forget, .handover, .commit, .peek, .validate: break
+            return .acknowledge
+        case .room, .read, .slice, .stage, .forget, .handover, .commit, .peek, .validate: break
         }
         var terms = WriteTerms()
         terms.kind = .keyLoan
@@ -443,7 +441,12 @@ struct KeyGate {
 
     var isPlanning: Bool { shipping.isPlanning }
 
-    /// The owners whose requests may be waiting for a large value.
+    /// How much longer than usual a request may wait at the shard's gate.
+    func extraPatienceMilliseconds(on shard: ShardIndex, now: Instant) -> Int {
+        now < transfersUntil[shard] ?? .zero ? KeyWants.transferMilliseconds.total : 0
+    }
+
+    /// The shards whose requests may be waiting for a large value.
     func transferringShards(now: Instant) -> [ShardIndex] {
         transfersUntil.filter { now < $1 }.map(\.0)
     }

@@ -28,11 +28,16 @@ struct KeyWants {
         /// Whether it was in a loan that turned out too large.
         fileprivate var goesAlone = false
         /// Whether it needs a value that takes many slices. It then shares loans only with its like.
-        fileprivate var isBulky = false
+        fileprivate(set) var isBulky = false
         fileprivate(set) var isTooLarge = false
         fileprivate var isMetered = false
         /// Set if an owner of its keys has no memory left.
         fileprivate(set) var memoryError: CommandError?
+
+        fileprivate func needsAny(of others: NameTable<Void>) -> Bool {
+            keys.contains { others.index(of: $0.span) != nil }
+                || plan?.keys.items.contains { others.index(of: $0.name.span) != nil } == true
+        }
 
         fileprivate var graceMilliseconds: Int {
             KeyWants.graceMilliseconds(keys.count + (plan?.keys.count ?? 0))
@@ -42,6 +47,7 @@ struct KeyWants {
     private static let loanKeyCount = 8192
     private static let retryMilliseconds = 50
     private static let silenceMilliseconds = 200
+    private static let reservingMilliseconds = 500
     /// How long a step of a large loan may take, and how long all its attempts.
     static let transferMilliseconds = (step: 2000, total: 60_000)
 
@@ -98,17 +104,29 @@ struct KeyWants {
 
     /// Gives the oldest requests that are available to a new loan, and adds their keys and plans. No key is both borrowed and shipped.
     ///
+    /// A request that has long waited for `bulkyKeys` reserves its keys. Otherwise others would retake each one as it gets free.
+    ///
     /// - Returns: Whether the loan may get other keys too.
     mutating func assign(
         to loan: UInt64, keys: inout NameTable<Void>, round: inout ShippedRound,
-        isAvailable: (Want) -> Bool
+        bulkyKeys: [NameTable<Void>], now: Instant, isAvailable: (Want) -> Bool
     ) -> Bool {
-        var isBulky = false
+        var (isBulky, reserved) = (false, NameTable<Void>())
         for index in (0..<wants.count).sorted(by: {
             wants[valueAt: $0].order < wants[valueAt: $1].order
         }) {
             let want = wants[valueAt: index]
-            guard want.loan == nil, !want.isTooLarge, isAvailable(want) else { continue }
+            guard want.loan == nil, !want.isTooLarge else { continue }
+            if now.milliseconds(since: want.addedAt) >= Self.reservingMilliseconds,
+                bulkyKeys.contains(where: want.needsAny)
+            {
+                for key in want.keys { reserved.insert(key.span, ()) }
+                for item in want.plan?.keys.items ?? [] { reserved.insert(item.name.span, ()) }
+                continue
+            }
+            guard reserved.isEmpty || !want.needsAny(of: reserved), isAvailable(want) else {
+                continue
+            }
             if keys.isEmpty, round.isEmpty { isBulky = want.isBulky }
             guard
                 want.isBulky == isBulky
@@ -187,21 +205,13 @@ struct KeyWants {
         wants.removeAll { $1.loan == loan && $1.plan != nil }
     }
 
-    /// Another part of a large loan has arrived. Its requests keep waiting, and so do those that need one of the `held` keys.
-    mutating func noteTransfer(of loan: UInt64, holding held: NameTable<Void>? = nil, now: Instant)
-    {
-        for index in 0..<wants.count {
-            let want = wants[valueAt: index]
-            let needsKey = { (keys: NameTable<Void>) in
-                keys.items.contains { want.plan?.keys.index(of: $0.name.span) != nil }
-                    || want.keys.contains { keys.index(of: $0.span) != nil }
-            }
-            guard want.plan?.isLarge != true,
-                want.loan == loan || want.loan == nil && held.map(needsKey) == true
-            else { continue }
-            wants[valueAt: index].transfersUntil = min(
+    /// Another part of a large loan has arrived.
+    mutating func noteTransfer(of loan: UInt64, now: Instant) {
+        change(loan) {
+            guard $0.plan?.isLarge != true else { return }
+            $0.transfersUntil = min(
                 now.advanced(milliseconds: Self.transferMilliseconds.step),
-                want.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))
+                $0.addedAt.advanced(milliseconds: Self.transferMilliseconds.total))
         }
     }
 

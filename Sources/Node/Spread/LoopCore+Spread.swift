@@ -35,7 +35,9 @@ extension LoopCore {
                 now: now)
         case .giveWay: return .wait(.backlog(group))
         case .wait:
-            let patience = services.leaderPatience(of: session)
+            let patience =
+                services.leaderPatience(of: session)
+                + keyGate.extraPatienceMilliseconds(on: shard, now: now.boot)
             guard keyGate.waitedMilliseconds(session, now: now.boot) >= patience,
                 !services.stalls.isRecovering(now: now.boot)
             else {
@@ -166,7 +168,7 @@ extension LoopCore {
             time: view.present,
             sliceWork: machine.featureVersion >= FeatureVersion.slicedLoans
                 && services.cluster.metadata.featureVersion >= FeatureVersion.slicedLoans
-                ? services.settings.loanSliceWork : 0,
+                ? services.settings.loanSliceWork : 0...0,
             isPaused: replicas.writeGate.isPaused, fault: services.settings.fault)
         if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
         Self.advance(&borrower, home, courier, now: now, &replicas, services)

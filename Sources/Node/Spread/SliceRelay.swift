@@ -9,7 +9,7 @@ struct SliceRelay {
     typealias Shipment = (keys: [[UInt8]], parcel: KeyParcel)
 
     enum Step {
-        case read([UInt8], from: ValueSlice.Position)
+        case read([UInt8], from: ValueSlice.Position, number: Int)
         case stage([UInt8], ValueSlice)
     }
 
@@ -20,6 +20,7 @@ struct SliceRelay {
     /// The item of the first shipment that is on its way.
     private var itemIndex = 0
     private var position = ValueSlice.Position.start
+    private var stagedCount = 0
     /// Read, and not yet staged.
     private var slice: ValueSlice?
     private var sentAt: Instant?
@@ -64,7 +65,7 @@ struct SliceRelay {
         sentAt = now
         while !shipments[0].parcel.items[itemIndex].isSliced { itemIndex += 1 }
         let key = shipments[0].keys[itemIndex]
-        return slice.map { .stage(key, $0) } ?? .read(key, from: position)
+        return slice.map { .stage(key, $0) } ?? .read(key, from: position, number: stagedCount)
     }
 
     enum Outcome {
@@ -85,16 +86,16 @@ struct SliceRelay {
         }
         // A reply other than the empty one says that the shard has the value already.
         if reply.isEmpty, let next = staged.next {
-            position = next
+            (position, stagedCount) = (next, stagedCount + 1)
             return .underWay
         }
-        (position, itemIndex) = (.start, itemIndex + 1)
+        (position, stagedCount, itemIndex) = (.start, 0, itemIndex + 1)
         return shipments[0].parcel.items[itemIndex...].contains(where: \.isSliced)
             ? .underWay : .staged(removeFirst())
     }
 
     private mutating func removeFirst() -> Shipment {
-        (itemIndex, position, slice) = (0, .start, nil)
+        (itemIndex, position, stagedCount, slice) = (0, .start, 0, nil)
         return shipments.removeFirst()
     }
 }

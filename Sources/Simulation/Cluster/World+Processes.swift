@@ -132,7 +132,9 @@ extension World {
         // Rounds of one request, which the few simulated clients can fill.
         if plan.seed >= SimulationPlan.firstMixedSeed, plan.seed % 4 == 2 { settings.roundWork = 0 }
         // Slices of a few elements, and of another size on each node.
-        if plan.hasSpreadKeys, plan.seed % 8 == 5 { settings.loanSliceWork = 400 + 700 * node }
+        if plan.hasSpreadKeys, plan.seed % 8 == 5 {
+            settings.loanSliceWork = 400 + 700 * node...1 << 20
+        }
         settings.limits.snapshotLogByteCount = plan.snapshotLogByteCount
         settings.snapshotChunkByteCount = plan.snapshotChunkByteCount
         settings.snapshotSliceByteCount = plan.snapshotSliceByteCount
