@@ -15,6 +15,10 @@ extension ControlPlaneCore {
                 : progress.hasCaughtUpMetadata && verdict(on: master) == .up
             view.master = SentinelView.Instance(node: master, address: address, isDown: !isUp)
             view.hasMasterFailed = !isUp && verdict(on: master) == .down
+            // Nodes of older releases serve no client as a master on that port.
+            if roster.master != nil, metadata.featureVersion >= FeatureVersion.replicaScripts {
+                view.masterReplicaPort = roster.replicaPorts[master]
+            }
         }
         for node in metadata.nodes.keys where node != master {
             let port = roster.replicaPorts[node]

@@ -17,6 +17,8 @@ from sentinels import ADDRESS, agreed_master, connect, fields, live_replicas, re
 
 SMALL = ("cluster.shards=3",)
 FAILOVER = ("SENTINEL", "FAILOVER", "mymaster")
+# What StackExchange.Redis first sends to a sentinel.
+STACKEXCHANGE_HANDSHAKE = [("SENTINEL", "MASTERS"), ("INFO", "replication"), ("INFO", "server"), ("PING",)]
 LIBRARY = """#!lua name=writers
 local function write(keys) return redis.call('incr', keys[1]) end
 redis.register_function('plain', write)
@@ -194,30 +196,87 @@ def test_failover_moves_the_master_and_closes_nothing(calm):
             assert remaining.run("SET", "stays", 1) == b"+OK\r\n"
 
 
-def test_stackexchange_redis_sees_its_replica_promoted(calm):
-    def handshake(node, library):
-        client = stack.enter_context(replica(node))
-        assert client.run("CLIENT", "SETINFO", "lib-name", library) == b"+OK\r\n"
+def discovered_ports(node, *handshake) -> tuple[int, list[int]]:
+    """The ports of the master and the replicas that a sentinel names after `handshake`."""
+    with connect(node) as client:
+        for words in handshake:
+            assert not client.run(*words).startswith(b"-")
+        port = strings(client.run(*ADDRESS))[1]
+        assert fields(client.run("SENTINEL", "MASTER", "mymaster"))["port"] == port
+        return int(port), live_replicas(client)
+
+
+def is_writable(client: RawClient) -> bool:
+    role = next(line for line in strings(client.run("INFO", "replication")) if line.startswith("role:"))
+    reply = client.run("SET", "promoted", 1).split()[0]
+    assert (role, reply) in [("role:master", b"+OK"), ("role:slave", b"-READONLY")]
+    return role == "role:master"
+
+
+@pytest.mark.parametrize("greeting", [("CLIENT", "SETINFO", "lib-name", "SE.Redis-suffix"), ("SENTINEL", "MASTERS")], ids=["name", "probe"])
+def test_stackexchange_redis_has_one_writable_endpoint(calm, greeting):
+    """That library keeps every endpoint that a sentinel has named, and alternates between the writable ones."""
+    def reconnect(port, greeting=greeting):
+        client = stack.enter_context(RawClient("127.0.0.1", port, 60))
+        client.run(*greeting)
         return client
 
-    def is_writable(client):
-        role = next(line for line in strings(client.run("INFO", "replication")) if line.startswith("role:"))
-        reply = client.run("SET", "promoted", 1).split()[0]
-        assert (role, reply) in [("role:master", b"+OK"), ("role:slave", b"-READONLY")]
-        return role == "role:master"
+    def writable_ports():
+        for port in endpoints:
+            try:
+                endpoints[port].run("PING")
+            except (Closed, ConnectionError):
+                endpoints[port] = reconnect(port)
+        with contextlib.suppress(Closed, ConnectionError):
+            ports = [port for port, client in endpoints.items() if is_writable(client)]
+            assert len(ports) <= 1
+            return ports
 
     with contextlib.ExitStack() as stack:
-        old = agreed_master(calm)
-        standbys = {node["number"]: (handshake(node, "SE.Redis"), handshake(node, "redis-py")) for node in calm.nodes if node != old}
-        assert not any(is_writable(client) for pair in standbys.values() for client in pair)
-        with connect(old) as sentinel:
-            assert sentinel.run(*FAILOVER) == b"+OK\r\n"
-        new = agreed_master(calm)
-        promoted, other_library = standbys.pop(new["number"])
-        assert promoted.is_closed()
-        assert is_writable(handshake(new, "SE.Redis-suffix"))
-        unaffected = [other_library, *standbys.popitem()[1], handshake(new, "redis-py"), handshake(old, "SE.Redis")]
-        assert not any(map(is_writable, unaffected))
+        endpoints = {}
+        bystanders = [reconnect(node["replica_port"], ("CLIENT", "SETINFO", "lib-name", "redis-py")) for node in calm.nodes]
+        for failovers in range(3):
+            if failovers:
+                with connect(calm.nodes[0]) as sentinel:
+                    assert sentinel.run(*FAILOVER) == b"+OK\r\n"
+            master, replicas = discovered_ports(agreed_master(calm), *STACKEXCHANGE_HANDSHAKE)
+            endpoints |= {port: reconnect(port) for port in (master, *replicas) if port not in endpoints}
+            wait_until(lambda: writable_ports() == [master], 10, "only the master is writable")
+        assert len(endpoints) == len(calm.nodes)
+        assert not any(map(is_writable, bystanders))
+
+
+def test_a_resumed_master_executes_nothing_for_stackexchange_redis():
+    def promoted():
+        client = stack.enter_context(replica(old))
+        client.run("CLIENT", "SETINFO", "lib-name", "SE.Redis")
+        with contextlib.suppress(Closed, ConnectionError):
+            return is_writable(client) and client
+
+    with cluster(3, SMALL) as nodes, contextlib.ExitStack() as stack:
+        old = agreed_master(nodes)
+        client = wait_until(promoted, 10, "the master's replica port is writable")
+        nodes.pause(old["number"])
+        client.send_raw(request(["PING"]) + request(["SET", "late", 1]))
+        new = agreed_master(nodes, without=[old])
+        nodes.resume(old["number"])
+        with pytest.raises((Closed, ConnectionError)):
+            client.reply()
+        with standalone(new) as reader:
+            assert reader.run("EXISTS", "late") == b":0\r\n"
+
+
+def test_other_clients_discover_the_standalone_port(calm):
+    master = agreed_master(calm)
+    with standalone(master) as client:
+        for name, rule in ("informed", "+info"), ("uninformed", "-info"):
+            assert client.run("ACL", "SETUSER", name, "on", ">secret", "+@all", rule) == b"+OK\r\n"
+        calm.wait_reported()
+        assert discovered_ports(master, ("AUTH", "informed", "secret"), *STACKEXCHANGE_HANDSHAKE)[0] == master["replica_port"]
+        masters, info = STACKEXCHANGE_HANDSHAKE[:2]
+        for handshake in [], [masters], [info], [masters, ("INFO",)], [("AUTH", "uninformed", "secret"), masters, info]:
+            assert discovered_ports(master, *handshake)[0] == master["plain_port"], handshake
+        assert client.run("ACL", "DELUSER", "informed", "uninformed") == b":2\r\n"
 
 
 def test_subscriptions_are_limited(calm):

@@ -23,6 +23,23 @@ struct SentinelAccess {
     /// The limits on everything but a failover; `nil`: none. A user may always do what an anonymous client may.
     var permissions: UserPermissions? { password == nil ? nil : login?.permissions }
 
+    /// Whether the connection's ACL user may send `INFO`. A `default` that is disabled can't be the client's user on the data ports.
+    var allowsInfoOnDataPorts: Bool {
+        guard let entry = users?.entries[login?.user ?? .standard],
+            let permissions = entry.permissions, entry.user.words.contains(Array("on".utf8))
+        else { return true }
+        var (bytes, work) = ([UInt8](), 0)
+        var frame = RequestFrame()
+        let name = Array("info".utf8)
+        bytes.append(request: [name, Array("replication".utf8)])
+        guard let row = CommandTable.standard.row(named: name.span),
+            case .complete? = try? RequestParser(limits: RequestLimits())
+                .parse(bytes.span, into: &frame)
+        else { preconditionFailure("INFO is no command") }
+        let request = Request(bytes: bytes.span, frame: frame)
+        return permissions.denial(of: request, row: row, work: &work) == nil
+    }
+
     /// - Returns: `false` if the connection's user was deleted.
     mutating func follow(_ users: UserTable?) -> Bool {
         self.users = users

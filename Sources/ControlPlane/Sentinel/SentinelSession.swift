@@ -24,6 +24,7 @@ package struct SentinelSession: ~Copyable {
     private var writer = ReplyWriter()
     private var subscriptions = SentinelSubscriptions()
     private var name: [UInt8] = []
+    private var stackExchange = StackExchangeDiscovery()
     /// When the first request in `input` began to wait for a live master, or a new one.
     private var heldSince: Instant?
     /// While a `SENTINEL FAILOVER` waits: the epoch whose master the shell must have replaced.
@@ -150,7 +151,8 @@ package struct SentinelSession: ~Copyable {
             hold(forMilliseconds: Self.holdMilliseconds, now: now)
             if isBlocked { return }
         }
-        try run(command, arguments, view, now: now)
+        stackExchange.note(command, arguments)
+        try run(command, arguments, stackExchange.adapt(view, for: access), now: now)
     }
 
     private mutating func hold(forMilliseconds limit: Int, now: Instant) {

@@ -13,6 +13,8 @@ package struct SentinelView: Equatable, Sendable {
     package var node: NodeID
     /// With its standalone port; `nil` if there is none to name.
     package var master: Instance?
+    /// The master's replica port, if it serves StackExchange.Redis as a master.
+    var masterReplicaPort: Address?
     /// Whether the master is due for replacement, and not merely late.
     var hasMasterFailed = false
     var hasSuccessor = false

@@ -566,7 +566,9 @@ extension LoopCore {
             services.connections[index].waitReason = nil
             services.connections[index].blocking.end()
             switch services.connections[index].origin {
-            case .client, .split: useInput(of: index, now: now)
+            case .client, .split:
+                if promotedClients.hold(index, now: now, &services) { continue }
+                useInput(of: index, now: now)
             case .flow: useForwarded(of: index, now: now)
             }
             services.connections.resumeInput(of: index, into: &services.outbox)
@@ -610,6 +612,7 @@ extension LoopCore {
         case .replyMemory: !services.isTurnSpent && !services.holdsLargeReplies(to: index)
         case .turn: !services.isTurnSpent
         case .migration: !migrator.holds(index)
+        case .masterCheck: !promotedClients.isHolding
         case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause,
             .requestMemory, .admission:
             services.connections.isOver(reason, for: index, now: now)

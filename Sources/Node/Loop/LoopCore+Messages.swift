@@ -519,9 +519,8 @@ extension LoopCore {
     /// Acts on a newer state of the metadata.
     private mutating func follow(_ state: ClusterMetadata, now: Moment) {
         let formerZero = services.cluster.plainDatabaseZero
-        let formerMaster = services.cluster.metadata.sentinels.master
         guard services.cluster.follow(state) else { return }
-        if state.sentinels.master != formerMaster { PromotedReplicaClients.disconnect(&services) }
+        promotedClients.follow(isCaughtUp: access.knowledge == .current, now: now.boot, &services)
         if services.settings.fault != .channelsWithoutHub {
             services.channelOwners.follow(featureVersion: state.featureVersion, now: now.boot)
         }

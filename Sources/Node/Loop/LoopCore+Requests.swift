@@ -36,6 +36,7 @@ extension LoopCore {
         services.connections[index].receivedByteCount &+= bytes.count
         reporter.noteRoundTrip(to: services.connections[index].database)
         if services.settings.hasLoopAffinity { considerMigration(of: index, now: now) }
+        promotedClients.hold(index, now: now, &services)
         if services.connections[index].input.isEmpty,
             services.connections[index].waitReason == nil,
             !overload.isActive || overload.admits(bytes, of: index, now: now, &services)

@@ -241,6 +241,7 @@ extension LoopCore {
         if UnknownCommand.isWebRequest(request[0]) {
             return closeBrowser(requester.session, now: now)
         }
+        PromotedReplicaClients.noteUnknownCommand(request, requester.session, &services)
         return services.refuse(requester, UnknownCommand.error(for: request))
     }
 

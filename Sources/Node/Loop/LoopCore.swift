@@ -48,6 +48,7 @@ package struct LoopCore: ~Copyable {
     var announcements = Announcements()
     var halfClosed = HalfClosedClients()
     var spareClients = SpareClients()
+    var promotedClients = PromotedReplicaClients()
     var overload = OverloadGate()
     private var clientEvictor = ClientEvictor()
     var migrator: ClientMigrator
@@ -103,6 +104,7 @@ package struct LoopCore: ~Copyable {
         if replicas.runState.isWALEnded { return }
         services.executor.present = now
         services.stalls.tick(now: now.boot)
+        promotedClients.follow(isCaughtUp: access.knowledge == .current, now: now.boot, &services)
         tickQueries(now: now.boot)
         tickControls(now: now)
         // What was recovered may be in the page cache alone: nothing may rely on it before the

@@ -60,6 +60,7 @@ extension LoopServices {
             connections[index].waitNumber != nil || connections[index].waitsToBeServed
         case .leader, .backlog, .window, .busy, .memory, .longRequest, .longReply, .replyMemory,
             .requestMemory, .round, .readIndex, .output, .pendingReplies, .turn, .migration,
+            .masterCheck,
             .admission,
             nil:
             false

@@ -38,6 +38,8 @@ package struct Connections: ~Copyable {
     /// Set while the node is cut off from its cluster.
     package var isolation: Isolation? { didSet { noteScreening() } }
     private var replicaPortClientCount = 0 { didSet { noteScreening() } }
+    /// Whether the replica port serves StackExchange.Redis as a master.
+    package var promotesReplicaClients = false
     /// Whether a client has connected beyond `maxclients`.
     package var hasSpareClients = false { didSet { noteScreening() } }
     /// Whether one of these concerns requests: looked at with each one.
@@ -478,7 +480,7 @@ package struct Connections: ~Copyable {
         case .requestMemory: !budget.holdsInput(of: index)
         case .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory, .leader,
             .pause,
-            .turn, .migration:
+            .turn, .migration, .masterCheck:
             true
         }
     }
@@ -519,7 +521,8 @@ package struct Connections: ~Copyable {
                 .busy(let awaited), .round(let awaited):
                 awaited == group
             case .memory, .longReply, .replyMemory, .requestMemory, .replies, .output,
-                .pendingReplies, .pause, .turn, .migration, .readIndex, .admission, nil:
+                .pendingReplies, .pause, .turn, .migration, .masterCheck, .readIndex, .admission,
+                nil:
                 false
             }
         }

@@ -65,6 +65,8 @@ package enum WaitReason: Equatable, Sendable {
     case turn
     /// The client is about to move to its database's event loop.
     case migration
+    /// The Sentinel master has stalled, and may be about to learn that it was replaced.
+    case masterCheck
     /// The node is overloaded, and has as many requests for the shard in progress as it can answer in time.
     case admission
 
@@ -73,7 +75,7 @@ package enum WaitReason: Equatable, Sendable {
     package var isPolled: Bool {
         switch self {
         case .leader, .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory,
-            .requestMemory, .pause, .turn, .migration:
+            .requestMemory, .pause, .turn, .migration, .masterCheck:
             true
         case .round, .readIndex, .replies, .output, .pendingReplies, .admission: false
         }
@@ -84,7 +86,7 @@ package enum WaitReason: Equatable, Sendable {
         switch self {
         case .backlog, .window, .busy, .turn, .readIndex, .admission: true
         case .leader, .longRequest, .memory, .longReply, .replyMemory, .requestMemory, .round,
-            .replies, .output, .pendingReplies, .pause, .migration:
+            .replies, .output, .pendingReplies, .pause, .migration, .masterCheck:
             false
         }
     }
@@ -246,6 +248,7 @@ package struct Session: ~Copyable, Sendable {
             preconditionFailure("\(origin) is not on the replica port")
         }
         origin = .client(.plain, remote: remote)
+        changeClient { $0.isPromoted = true }
     }
 
     package var takesRequests: Bool { isOpen && !isClosing }
@@ -456,6 +459,10 @@ package struct ClientState: Sendable {
     package var speaksTLS = false
     /// Whether the node has reported itself as a replica because it was cut off.
     package var hasSeenDemotion = false
+    /// Whether it has sent `SENTINEL MASTERS` to the replica port.
+    package var hasProbedForSentinel = false
+    /// Whether it has connected to the Sentinel master's replica port, and is served as on the standalone port.
+    package fileprivate(set) var isPromoted = false
     package var syncOptions = SyncOptions()
     /// Whether the node's exporter has taken over the session, see ``LoopCore/beginExport(_:)``.
     package var isExporting = false
