@@ -260,6 +260,7 @@ extension World {
         for (index, machine) in nodes.enumerated() where machine.process == nil {
             guard let id = machine.lastID, metadata.removedNodes.contains(id), lostNodes[id] == nil
             else { continue }
+            nodes[index].isGone = false
             return emptyDisks(index, id)
         }
     }
