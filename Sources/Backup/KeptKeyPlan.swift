@@ -17,6 +17,13 @@ package struct KeptKeyPlan: Sendable {
 
     package init() {}
 
+    /// Dramatiq keeps a queue's messages in a hash, whose name is the queue's with this suffix.
+    package static var messagesSuffix: String { ".msgs" }
+
+    static func holdsMessages(_ key: [UInt8], _ type: ValueType) -> Bool {
+        type == .hash && key.suffix(messagesSuffix.utf8.count).elementsEqual(messagesSuffix.utf8)
+    }
+
     package var copies: Bool { !prefix.isEmpty || database != nil }
 
     func mode(for piece: SnapshotPieces.Piece) -> RestoreTerms.Mode {
@@ -47,10 +54,10 @@ package struct KeptKeyPlan: Sendable {
 }
 
 extension SnapshotPieces.Piece {
-    /// Whether it is of a list, of a stream that is no partition, or of the hash in which Dramatiq keeps a queue's messages.
+    /// Whether it is of a list, of a stream that is no partition, or of a hash with a queue's messages.
     var isQueue: Bool {
         type == .list || type == .stream && !PartitionKey.isOne(key.span)
-            || type == .hash && key.suffix(5).elementsEqual(".msgs".utf8)
+            || KeptKeyPlan.holdsMessages(key, type)
     }
 
     /// Whether workers may take a job from it, whose data is in other keys.

@@ -11,7 +11,9 @@ package struct KeptKeys: Sendable {
 
         package var isMerged: Bool { result == .merged || result == .mergedIntoQueue }
         package var isSkipped: Bool { result == .skipped }
-        package var isQueue: Bool { type == .list || type == .stream || type == .sharding }
+        package var isQueue: Bool {
+            [.list, .stream, .sharding].contains(type) || KeptKeyPlan.holdsMessages(key.name, type)
+        }
     }
 
     package enum Copy: Equatable, Sendable {

@@ -86,7 +86,7 @@ struct MemoryCheck {
                 + "memory limit of \(Self.text(node.limit)). Raise it with CONFIG SET maxmemory "
                 + "\((total + total / 8) >> 20 + 1)mb if the nodes have the RAM, or select fewer keys with --db or --match. "
                 + (wouldEvict
-                    ? "--skip-memory-check evicts newer keys to make room for the copies"
+                    ? "--skip-memory-check may evict newer keys to make room for the copies"
                     : "--skip-memory-check writes keys until memory is full"))
     }
 

@@ -157,6 +157,8 @@ package enum FeatureVersion {
     package static let pausedLeases: UInt16 = 16
     /// Large values change shards in slices, which snapshots keep until the last one.
     package static let slicedLoans: UInt16 = 16
+    /// The error of a script's or transaction's `COPY` to another database says that the plain command works.
+    package static let databaseCopies: UInt16 = 16
     /// Followers take read batches in the format of those for spread keys.
     package static let followerBatches: UInt16 = 16
     /// `SHUTDOWN` and `BGREWRITEAOF`, which scripts must not know earlier.

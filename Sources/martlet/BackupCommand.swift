@@ -241,7 +241,8 @@ struct RestoreCommand: ParsableCommand {
             advice:
                 "'martlet import' copies a running server. For remote storage, use a pipe: rclone cat REMOTE:BUCKET/NAME | martlet restore -"
         )
-        var selection = try KeySelection(databases: try databases(), patterns: match)
+        let messages = kept.mergeQueues ? match.map { $0 + KeptKeyPlan.messagesSuffix } : []
+        var selection = try KeySelection(databases: try databases(), patterns: match + messages)
         let choices = try choices(selection)
         if verify {
             let summary = try selection.survey(BackupInput(file))

@@ -289,7 +289,8 @@ def test_a_waiting_worker_finds_the_data_of_each_restored_job(nodes, client, flu
         assert found.result() == 5000
 
 
-def test_the_messages_of_dramatiq_return_with_their_queue(client, flush):
+@pytest.mark.parametrize("selection", [(), ("--match", "dramatiq:default")])
+def test_the_messages_of_dramatiq_return_with_their_queue(client, flush, selection):
     def send(numbers):
         for number in numbers:
             client.pipeline().hset("dramatiq:default.msgs", number, f"message {number}").rpush("dramatiq:default", number).execute()
@@ -299,7 +300,7 @@ def test_the_messages_of_dramatiq_return_with_their_queue(client, flush):
     restore = flush()
     send(range(50, 55))
     client.hset("session", "cart", "new")
-    restore("--merge-queues", "--pop-from", "left")
+    restore("--merge-queues", "--pop-from", "left", *selection)
     assert client.hmget("dramatiq:default.msgs", client.lrange("dramatiq:default", 0, -1)) == [b"message %d" % number for number in range(55)]
     assert client.hkeys("session") == [b"cart"]
     client.hdel("dramatiq:default.msgs", 0)
@@ -351,7 +352,7 @@ def test_copies_of_old_versions_evict_no_newer_key(client, flush):
     wait_until(lambda: not client.info("memory")["lazyfree_pending_objects"], 10, "the flushed keys are freed")
     client.config_set("maxmemory", used * 3 // 2, "maxmemory-policy", "allkeys-lru")
     try:
-        assert "evicts newer keys" in restore("--kept-prefix", "old:", status=69)
+        assert "may evict newer keys" in restore("--kept-prefix", "old:", status=69)
         assert client.dbsize() == client.exists(*names) == len(names)
     finally:
         client.config_set("maxmemory", 0, "maxmemory-policy", "noeviction")

@@ -67,7 +67,7 @@ extension KeyCommands {
     // MARK: COPY
 
     static let copy: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let replaces = try copyReplaces(request, in: context.database)
+        let replaces = try copyReplaces(request, context)
         let source = context.locate(request[1], in: keyspace)
         try checkMayMove(source, in: keyspace)
         var target = context.locate(request[2], in: keyspace)
@@ -83,7 +83,7 @@ extension KeyCommands {
 
     /// No such key, or another one is in the way.
     static let peekCopy: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let replaces = try copyReplaces(request, in: context.database)
+        let replaces = try copyReplaces(request, context)
         let source = context.locate(request[1], in: keyspace)
         try checkMayMove(source, in: keyspace)
         if source.isPresent,
@@ -111,7 +111,7 @@ extension KeyCommands {
 
     /// Whether the copy may take another key's place.
     private static func copyReplaces(
-        _ request: borrowing Request, in database: DatabaseID
+        _ request: borrowing Request, _ context: borrowing ExecutionContext
     ) throws(CommandError) -> Bool {
         var replaces = false
         var index = 3
@@ -120,11 +120,15 @@ extension KeyCommands {
                 replaces = true
                 index += 1
             } else if request[index].equalsIgnoringCase("db"), index + 1 < request.count {
-                guard try request[index + 1].integerArgument() == Int64(database.number ?? 0)
+                guard
+                    try request[index + 1].integerArgument() == Int64(context.database.number ?? 0)
                 else {
                     throw CommandError(
-                        "ERR COPY to another database is not possible: each database may be on "
-                            + "another shard, and keys do not move between them")
+                        context.featureVersion >= FeatureVersion.databaseCopies
+                            ? "ERR COPY to another database is not possible in a transaction, in a script or on the "
+                                + "cluster port, because that database may be on another shard"
+                            : "ERR COPY to another database is not possible: each database may be on "
+                                + "another shard, and keys do not move between them")
                 }
                 index += 2
             } else {
