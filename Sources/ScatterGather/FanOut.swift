@@ -128,7 +128,7 @@ package struct FanOut {
     ) -> RoundStep? {
         if case .afterConflict(var read) = retry {
             defer { retry = .afterConflict(read) }
-            return read.step(after: replies, services)
+            return read.step(after: replies, &services)
         }
         if case .inOtherDatabase(var copy) = retry {
             defer { retry = .inOtherDatabase(copy) }

@@ -17,7 +17,7 @@ package struct ValidatedRead {
     }
 
     private let request: [UInt8]
-    package let plan: TransactionPlan
+    private let plan: TransactionPlan
     private let version: RESPVersion
     private let rulesVersion: UInt64
     private var phase = Phase.reading
@@ -46,10 +46,22 @@ package struct ValidatedRead {
         }
     }
 
-    mutating func step(after replies: SubrequestReplies, _ services: borrowing LoopServices)
+    mutating func step(after replies: SubrequestReplies, _ services: inout LoopServices)
         -> RoundStep
     {
+        // The home shard counts a transaction that comes to it.
         if case .freezing = phase { return .answer(.same, replies) }
+        let step = nextStep(after: replies, services)
+        if case .answer = step, plan.parts.count > 1, case let rules = services.cluster.spreadRules
+        {
+            services.executor.spreadMeter.noteRequest(shipping: plan, by: rules)
+        }
+        return step
+    }
+
+    private mutating func nextStep(
+        after replies: SubrequestReplies, _ services: borrowing LoopServices
+    ) -> RoundStep {
         let errors = replies.errors
         if let lasting = errors.first(where: { !$0.hasPrefix("TRYAGAIN") }) {
             return .fail(lasting)

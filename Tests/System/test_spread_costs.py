@@ -219,6 +219,18 @@ def test_the_status_shows_costly_requests(cluster, node):
     assert not found(node, "problems", "spread-refusals")
 
 
+def test_a_read_that_falls_back_to_the_home_shard_is_counted_once(cluster, node):
+    add_rules(cluster, "fallback:")
+    with connect(node) as client:
+        # Reads go to the home shard just after a flush.
+        for _ in range(5):
+            run_all(client, [("FLUSHDB",)])
+            run_all(client, [("MULTI",), *gets("fallback:", 400), ("EXEC",)])
+    wait_until(lambda: "fallback:" in costs(node), 30, "the requests are counted")
+    cluster.wait_reported()
+    wait_until(lambda: costs(node)["fallback:"]["requests"] == 5, 30, lambda: f"each request is counted once: {costs(node)}")
+
+
 def test_the_status_shows_a_stalled_move(cluster, node):
     add_rules(cluster, "other:")
     with connect(node) as client:

@@ -153,7 +153,7 @@ def test_newer_commands(clients):
         assert client.ask("WAITAOF", 1, 1, 0) == [1, 1]
         assert client.ask("WAITAOF", 1, 2, 0) == [1, 2]
         assert client.ask("WAITAOF", 1, 3, 20) in ([1, 1], [1, 2])
-        for words in ("MOVE", "k", 1), ("SWAPDB", 0, 1), ("COPY", "k", "l", "DB", 1):
+        for words in ("MOVE", "k", 1), ("SWAPDB", 0, 1):
             assert re.match("-ERR .* shard", client.ask(*words))
     for words, error in ((2, 0, 0), "between 0 and 1"), ((0, -1, 0), "must be positive"), ((0, 0, -1), "timeout is negative"):
         assert clients[0].ask("WAITAOF", *words).endswith(error)

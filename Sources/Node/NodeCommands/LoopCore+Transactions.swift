@@ -418,9 +418,6 @@ extension LoopCore {
                 version: services.connections[index].version, services)
         else { return nil }
         services.connections[index].transaction.end()
-        if read.plan.parts.count > 1, case let rules = services.cluster.spreadRules {
-            services.executor.spreadMeter.noteRequest(shipping: read.plan, by: rules)
-        }
         return scatter(read.firstRound, row: row, retry: .afterConflict(read), for: index, now: now)
     }
 
