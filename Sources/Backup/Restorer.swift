@@ -123,8 +123,10 @@ package enum Restorer {
             refused += try restoreSpreadRules(prefixes, caller, hadKeys: hadKeys)
         }
         // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
+        // The restored keys are also synced before any database becomes periodic.
         let isLate = { (name: String) in
             name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
+                || name == DurabilityRules.parameterName
         }
         refused += try setParameters(checked.header.parameters, caller) {
             !isLate($0) && $0 != ParameterTable.staleUsers.name

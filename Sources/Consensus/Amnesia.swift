@@ -20,6 +20,9 @@ import Primitives
 /// session, and that lies in the leader's own term: all that its lost acknowledgements can have
 /// helped to commit is at or before that index, and the leader's log had all that earlier leaders
 /// committed.
+///
+/// A replica of a `sync` node can lack only periodic entries, and those must not keep the shard's other databases unavailable. Its
+/// vote is therefore marked only for ``RaftSettings/periodicAmnesiaMilliseconds``, in which the other voters can return.
 struct Amnesia: Sendable {
     /// Names this start of the replica to the leader; never 0.
     let nonce: UInt64
@@ -27,6 +30,17 @@ struct Amnesia: Sendable {
     var commitIndex: LogIndex?
     /// The write that records the end, once it is under way.
     var endSequence: UInt64?
+    /// Whether it has acknowledged periodic entries before it lost power.
+    var mayLackPeriodicEntries = false
+    /// When its vote counts again; `nil` if it may lack any entry.
+    private let deadline: Instant?
+    private(set) var marksVotes = true
 
-    init(nonce: UInt64) { self.nonce = nonce }
+    init(nonce: UInt64, marksVotesUntil deadline: Instant? = nil) {
+        (self.nonce, self.deadline) = (nonce, deadline)
+    }
+
+    mutating func tick(now: Instant) {
+        if let deadline, now >= deadline { marksVotes = false }
+    }
 }

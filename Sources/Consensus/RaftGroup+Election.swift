@@ -13,6 +13,7 @@ extension RaftGroup {
             survivors.isEmpty
             ? configurations.hasVote(replica, after: commitIndex) : electorate.hasVote(replica)
         guard mayWin else { return }
+        amnesia?.tick(now: now.boot)
         becomeFollower(term, leader: nil, now: now, into: &effects)
         role = .preCandidate
         ballots = [ownBallot(now)]
@@ -60,7 +61,8 @@ extension RaftGroup {
 
     private func ownBallot(_ now: Moment) -> Ballot {
         Ballot(
-            replica: replica, isGranted: true, isAmnesiac: isAmnesiac,
+            replica: replica, isGranted: true, isAmnesiac: marksVotes,
+            mayLackPeriodicEntries: amnesia?.mayLackPeriodicEntries == true,
             clock: clock.report(now: now), instant: now.boot)
     }
 
@@ -160,7 +162,8 @@ extension RaftGroup {
                 clock.report(now: now)
             }
         return RaftMessage.VoteResponse(
-            isGranted: isGranted, isAmnesiac: isAmnesiac, clock: report)
+            isGranted: isGranted, isAmnesiac: marksVotes,
+            mayLackPeriodicEntries: amnesia?.mayLackPeriodicEntries == true, clock: report)
     }
 
     mutating func receivePreVote(
@@ -168,6 +171,7 @@ extension RaftGroup {
         into effects: inout [RaftEffect]
     ) {
         if message.term > term, refusesElections(now: now) { return }
+        amnesia?.tick(now: now.boot)
         let isGranted = message.term > term && isUpToDate(request)
         let body = RaftMessage.Body.preVoteResponse(answer(request, isGranted: isGranted, now: now))
         durability.send(
@@ -237,6 +241,7 @@ extension RaftGroup {
         ballots.append(
             Ballot(
                 replica: voter, isGranted: response.isGranted, isAmnesiac: response.isAmnesiac,
+                mayLackPeriodicEntries: response.mayLackPeriodicEntries,
                 clock: response.clock, instant: now.boot))
         decideElection(now: now, into: &effects)
     }
@@ -281,6 +286,16 @@ extension RaftGroup {
         isTermUnsaved = true
     }
 
+    /// Whether the election needed a voter that may have lost periodic entries. See ``LogEntry/followsPowerFailure``.
+    private var reliesOnLostEntries: Bool {
+        ballots.contains(where: \.mayLackPeriodicEntries)
+            && !quorum.isReached { voter in
+                ballots.contains {
+                    $0.replica == voter && $0.isGranted && !$0.mayLackPeriodicEntries
+                }
+            }
+    }
+
     private mutating func becomeLeader(now: Moment, into effects: inout [RaftEffect]) {
         role = .leader
         leader = member
@@ -293,6 +308,8 @@ extension RaftGroup {
         if !survivors.isEmpty {
             reports.append(clock.reportWithoutDelay(toLogOf: log.lastTerm, now: now))
             payload.append(littleEndian: UInt64(max(0, now.wallMilliseconds)))
+        } else if reliesOnLostEntries {
+            payload = [1]
         }
         clock.lead(from: reports, floor: log.lastStamp, now: now)
         ballots = []
@@ -324,6 +341,7 @@ struct Ballot: Sendable {
     var replica: ReplicaID
     var isGranted: Bool
     var isAmnesiac: Bool
+    var mayLackPeriodicEntries: Bool
     var clock: ClockReport
     /// When the answer came: a running clock has moved on since.
     var instant: Instant

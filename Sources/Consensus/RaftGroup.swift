@@ -22,12 +22,14 @@ package struct RaftGroup: Sendable {
         package var clock: PersistedClock?
         /// The replica may have lost entries that it acknowledged.
         package var isAmnesiac: Bool
+        /// The same for periodic entries alone.
+        package var mayLackPeriodicEntries: Bool
 
         package init(
             hardState: HardState, snapshot: SnapshotMetadata?,
             initialConfiguration: Configuration, entries: [LogEntry], unloadedCount: Int = 0,
             clock: PersistedClock?,
-            isAmnesiac: Bool
+            isAmnesiac: Bool, mayLackPeriodicEntries: Bool = false
         ) {
             self.hardState = hardState
             self.snapshot = snapshot
@@ -36,6 +38,7 @@ package struct RaftGroup: Sendable {
             self.unloadedCount = unloadedCount
             self.clock = clock
             self.isAmnesiac = isAmnesiac
+            self.mayLackPeriodicEntries = mayLackPeriodicEntries
         }
     }
 
@@ -176,7 +179,12 @@ package struct RaftGroup: Sendable {
         }
         member = configurations.latest.member(replica) ?? member
         durability = DurabilityTracker(durableIndex: log.lastIndex)
-        if recovered.isAmnesiac { amnesia = Amnesia(nonce: generator.next() | 1) }
+        if recovered.isAmnesiac || recovered.mayLackPeriodicEntries {
+            let deadline = now.boot.advanced(milliseconds: settings.periodicAmnesiaMilliseconds)
+            amnesia = Amnesia(
+                nonce: generator.next() | 1, marksVotesUntil: recovered.isAmnesiac ? nil : deadline)
+            amnesia?.mayLackPeriodicEntries = recovered.mayLackPeriodicEntries
+        }
         clock = ShardClock(
             recovered: recovered.clock, lastStamp: log.lastStamp, bootID: bootID, now: now)
         lastTick = now.boot
@@ -205,6 +213,8 @@ package struct RaftGroup: Sendable {
     package var firstIndex: LogIndex { log.firstIndex }
     package var isTransferring: Bool { transfer != nil }
     package var isAmnesiac: Bool { amnesia != nil }
+    /// Whether its vote counts only if all voters agree.
+    package var marksVotes: Bool { amnesia?.marksVotes == true }
     package var hasCommittedOwnTerm: Bool { role == .leader && commitIndex >= readFloor }
     /// Whether no leader has been heard for an election timeout and `milliseconds` more.
     package func hasMissedLeader(for milliseconds: Int, now: Moment) -> Bool {

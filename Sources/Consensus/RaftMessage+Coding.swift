@@ -161,7 +161,7 @@ extension RaftMessage.VoteRequest {
 
 extension RaftMessage.VoteResponse {
     fileprivate func encode(into bytes: inout [UInt8]) {
-        bytes.append((isGranted ? 1 : 0) | (isAmnesiac ? 2 : 0))
+        bytes.append((isGranted ? 1 : 0) | (isAmnesiac ? 2 : 0) | (mayLackPeriodicEntries ? 4 : 0))
         clock.encode(into: &bytes)
     }
 
@@ -169,6 +169,7 @@ extension RaftMessage.VoteResponse {
         let flags = try reader.read(UInt8.self, "vote flags")
         isGranted = flags & 1 != 0
         isAmnesiac = flags & 2 != 0
+        mayLackPeriodicEntries = flags & 4 != 0
         clock = try ClockReport(reading: &reader)
     }
 }

@@ -81,9 +81,15 @@ package struct RaftMessage: Equatable, Sendable {
         /// The voter may have lost entries that it had acknowledged: its grant counts only if every
         /// voter grants.
         package var isAmnesiac: Bool
+        /// The voter may have lost periodic entries, whether or not its grant counts.
+        package var mayLackPeriodicEntries: Bool
         package var clock: ClockReport
 
-        package init(isGranted: Bool, isAmnesiac: Bool, clock: ClockReport) {
+        package init(
+            isGranted: Bool, isAmnesiac: Bool, mayLackPeriodicEntries: Bool = false,
+            clock: ClockReport
+        ) {
+            self.mayLackPeriodicEntries = mayLackPeriodicEntries
             self.isGranted = isGranted
             self.isAmnesiac = isAmnesiac
             self.clock = clock

@@ -24,6 +24,8 @@ package struct RaftSettings: Sendable {
     package var snapshotRetryMilliseconds = 2000
     /// Elections in a row that a replica without room for entries leaves to others.
     package var postponedElectionLimit = 4
+    /// How long after its start a replica that may lack periodic entries needs all voters for an election.
+    package var periodicAmnesiaMilliseconds = 5000
     /// A planted bug, for tests that must find it.
     package var fault: RaftFault?
 

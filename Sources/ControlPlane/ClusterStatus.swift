@@ -32,6 +32,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var maxMemory: Int?
     /// When the last recorded backup began, in milliseconds since the epoch.
     package var lastBackupTime: Int64?
+    /// See ``DurabilityRules``.
+    package var periodicDatabases = DatabaseMask()
     /// The spread rules of database 0, once all keys have moved.
     package var spreadPrefixes: [String] = []
     /// The share of the hash slots that follow those rules; `nil` unless keys are moving.

@@ -34,6 +34,7 @@ extension ControlPlaneCore {
             sentinelMaster: metadata.sentinels.master,
             maxMemory: metadata.number(ofParameter: "maxmemory"),
             lastBackupTime: BackupRecord.time(in: metadata.parameters),
+            periodicDatabases: metadata.periodicDatabases,
             spreadPrefixes: metadata.spreadRules.goal,
             spreadPercent: metadata.spreadRules.isChanging
                 ? metadata.spreadRules.percentDone : nil,

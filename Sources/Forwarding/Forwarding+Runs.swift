@@ -31,7 +31,7 @@ extension Forwarding {
             isCompact: services.settings.compactsRuns
                 && services.cluster.metadata.featureVersion >= FeatureVersion.compactRuns,
             to: target)
-        let since = run.isWrite ? positions[group] ?? .zero : .zero
+        let since = run.isWrite ? positions[group] : .zero
         clients[session].requests.forget(before: services.connections[session].replies.head)
         clients[session].requests.append(
             run, bytes, sequence: sequence, number: number, group: group, version: version,

@@ -40,8 +40,7 @@ package struct Forwarding: ~Copyable {
     package var cutOffMessages: [Announcement] = []
     /// Where the last frame has replies to read batches.
     package var batchReplies: [Range<Int>] = []
-    /// The last applied index that each shard's leader has reported.
-    private(set) var positions = SortedMap<GroupID, LogIndex>()
+    private(set) var positions = LeaderPositions()
     private var pinCount: UInt64 = 0
     /// Set when refused requests have gone to another flow, which may have had its turn to resend.
     package var hasRerouted = false
@@ -158,7 +157,7 @@ package struct Forwarding: ~Copyable {
             keep(request, ticket, isWrite: isWrite, at: location, of: group, state, using: services)
             record = clients[session].requests.indices.upperBound - 1
         }
-        if isWrite { clients[session].requests.set(since: positions[group] ?? .zero, at: record) }
+        if isWrite { clients[session].requests.set(since: positions[group], at: record) }
     }
 
     /// Binds a new attempt at another node to the term that it is known to lead.
@@ -171,6 +170,7 @@ package struct Forwarding: ~Copyable {
             services.cluster.knows(FeatureVersion.failover, node),
             let term = services.cluster.leaders[clients[session].flows[flow].group]?.term
         else { return }
+        positions.follow(term: term, of: clients[session].flows[flow].group)
         // A random start with room to count keeps the attempts of all loops and processes apart.
         let own = services.outbox.ownAddress
         let start =
@@ -293,7 +293,10 @@ package struct Forwarding: ~Copyable {
                     now: now, services)
             case .position(let group, let bytes):
                 var reader = ByteReader(frame.body, in: bytes)
-                positions[group] = LogIndex(try reader.read(UInt64.self, "position"))
+                try positions.read(&reader, of: group)
+                if let term = services.cluster.leaders[group]?.term {
+                    positions.follow(term: term, of: group)
+                }
             case .batchReply(_, let bytes): batchReplies.append(bytes)
             case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch:
                 break

@@ -9,6 +9,10 @@ struct GroupState: Equatable, Sendable {
     /// The index of the last entry that is left after truncations.
     var lastIndex = LogIndex.zero
     var isAmnesiac = false
+    /// See ``WALRecord/periodicEntriesFollow(_:)``.
+    var hasPeriodicEntries = false
+    /// Like ``isAmnesiac``, but nothing else than periodic entries can be missing.
+    var mayLackPeriodicEntries = false
     var clock: PersistedClock?
     /// When set, the log is empty, and only the replica's id counts.
     var quarantine: Quarantine?
@@ -83,7 +87,10 @@ struct GroupState: Equatable, Sendable {
             }
             return .compact(through: metadata.index)
         case .caughtUp:
-            isAmnesiac = false
+            (isAmnesiac, mayLackPeriodicEntries) = (false, false)
+            return .none
+        case .periodicEntriesFollow:
+            hasPeriodicEntries = true
             return .none
         case .quarantined(_, let reason):
             return quarantine(reason)
@@ -131,7 +138,8 @@ struct GroupState: Equatable, Sendable {
         bytes.append(littleEndian: replica.rawValue)
         bytes.append(hardState.vote == nil ? 0 : 1)
         bytes.append(littleEndian: hardState.vote?.rawValue ?? 0)
-        bytes.append(isAmnesiac ? 1 : 0)
+        bytes.append(
+            (isAmnesiac ? 1 : 0) | (hasPeriodicEntries ? 2 : 0) | (mayLackPeriodicEntries ? 4 : 0))
         initialConfiguration.encode(into: &bytes)
         bytes.append(snapshot == nil ? 0 : 1)
         if let snapshot {
@@ -158,7 +166,10 @@ struct GroupState: Equatable, Sendable {
     init(_ head: RecordHead, reading reader: inout ByteReader) throws(DecodingFailure) {
         replica = ReplicaID(try reader.read(UInt64.self, "replica"))
         hardState = HardState(term: head.term, vote: try reader.readVote())
-        isAmnesiac = try reader.readFlag("amnesia")
+        let flags = try reader.read(UInt8.self, "amnesia")
+        guard flags < 8 else { throw DecodingFailure(what: "amnesia", offset: reader.offset - 1) }
+        (isAmnesiac, hasPeriodicEntries) = (flags & 1 != 0, flags & 2 != 0)
+        mayLackPeriodicEntries = flags & 4 != 0
         initialConfiguration = try Configuration(reading: &reader)
         lastIndex = head.index
         if try reader.readFlag("snapshot") {

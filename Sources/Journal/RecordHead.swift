@@ -18,12 +18,14 @@ enum RecordKind: UInt8, Sendable {
     /// The WAL may have lost groups without a trace; only at the start of a segment's first batch.
     case lostGroups = 12
     case lostGroupsSettled = 13
+    /// From feature version 16 on.
+    case periodicEntriesFollow = 14
 
     /// Whether the record concerns the group that its head names.
     var namesGroup: Bool {
         switch self {
         case .groupCreated, .groupRemoved, .hardState, .entry, .truncation, .snapshot, .caughtUp,
-            .checkpoint, .carriedEntry, .quarantined:
+            .checkpoint, .carriedEntry, .quarantined, .periodicEntriesFollow:
             true
         case .cleanStop, .lostGroups, .lostGroupsSettled: false
         }

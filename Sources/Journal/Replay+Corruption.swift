@@ -93,6 +93,8 @@ extension Replay {
         var expected = known.state.checkpoint(fault: settings.fault)
         // Recovery may have found the replica to be amnesiac.
         expected.isAmnesiac = state.isAmnesiac
+        expected.hasPeriodicEntries = state.hasPeriodicEntries
+        expected.mayLackPeriodicEntries = state.mayLackPeriodicEntries
         guard state == expected, state.lastIndex == known.log.last else {
             throw Contradiction(
                 "the checkpoint of group \(group) says \(state), the records before it \(expected), "

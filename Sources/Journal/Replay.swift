@@ -276,7 +276,7 @@ struct Replay {
             groups[group] = nil
             return
         case .hardState, .entry, .truncation, .snapshot, .caughtUp, .cleanStop, .quarantined,
-            .lostGroupsSettled:
+            .lostGroupsSettled, .periodicEntriesFollow:
             break
         }
         guard let place = place(of: group) else { throw Contradiction("the group is not here") }

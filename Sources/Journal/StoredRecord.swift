@@ -20,7 +20,8 @@ enum StoredRecord: Equatable, Sendable {
         case .snapshot(_, let metadata):
             RecordHead.byteCount + 8 + byteCount(of: metadata.configuration)
         case .quarantined(_, let quarantine): RecordHead.byteCount + quarantine.encodedByteCount
-        case .groupRemoved, .truncation, .caughtUp, .cleanStop, .lostGroupsSettled:
+        case .groupRemoved, .truncation, .caughtUp, .cleanStop, .lostGroupsSettled,
+            .periodicEntriesFollow:
             RecordHead.byteCount
         }
     }
@@ -94,6 +95,8 @@ enum StoredRecord: Equatable, Sendable {
             return head
         case .caughtUp(let group):
             return RecordHead(kind: .caughtUp, group: group)
+        case .periodicEntriesFollow(let group):
+            return RecordHead(kind: .periodicEntriesFollow, group: group)
         case .cleanStop:
             return RecordHead(kind: .cleanStop, group: .metadata)
         case .quarantined(let group, let quarantine):
@@ -148,6 +151,7 @@ enum StoredRecord: Equatable, Sendable {
                 configuration: try Configuration(reading: &reader), stamp: stamp)
             self = .logged(.snapshot(group, metadata), keepsLog: head.detail == 1)
         case .caughtUp: self = .logged(.caughtUp(group), keepsLog: false)
+        case .periodicEntriesFollow: self = .logged(.periodicEntriesFollow(group), keepsLog: false)
         case .cleanStop: self = .logged(.cleanStop, keepsLog: false)
         case .checkpoint: self = .checkpoint(group, try GroupState(head, reading: &reader))
         case .carriedEntry: self = .carried(group, try reader.readEntry(head))

@@ -23,13 +23,15 @@ package enum WALRecord: Equatable, Sendable {
     /// No replica that the WAL may have lost can be taken for a new one any more: the host has made
     /// sure of that. Ends ``WriteAheadLog/mayHaveLostGroups``.
     case lostGroupsSettled
+    /// Until the process ends, the replica may acknowledge periodic entries that aren't synced.
+    case periodicEntriesFollow(GroupID)
 
     /// Whether the record is synced before it counts, in periodic mode too.
     var needsSync: Bool {
         switch self {
         case .entry(_, let entry): entry.kind == .configuration
         case .groupCreated, .groupRemoved, .hardState, .truncation, .snapshot, .caughtUp,
-            .cleanStop, .quarantined, .lostGroupsSettled:
+            .cleanStop, .quarantined, .lostGroupsSettled, .periodicEntriesFollow:
             true
         }
     }
@@ -39,7 +41,7 @@ package enum WALRecord: Equatable, Sendable {
         switch self {
         case .groupCreated(let group, _, _), .groupRemoved(let group), .hardState(let group, _),
             .entry(let group, _), .truncation(let group, _), .snapshot(let group, _),
-            .caughtUp(let group), .quarantined(let group, _):
+            .caughtUp(let group), .quarantined(let group, _), .periodicEntriesFollow(let group):
             group
         case .cleanStop, .lostGroupsSettled: nil
         }

@@ -19,7 +19,10 @@ extension WriteAheadLog {
         let recordByteCount = openRecordByteCount
 
         var bytes: [UInt8] = []
-        var mustSync = settings.durability == .sync || mustSyncOpenBatch
+        // Files are reclaimed only when everything is synced, which background fsyncs may never achieve.
+        var mustSync =
+            settings.durability == .sync && (!background.isActive || mayReclaim)
+            || mustSyncOpenBatch
         var front: [StoredRecord] = []
         var segment: Segment
         var isBeginning = false
@@ -141,7 +144,7 @@ extension WriteAheadLog {
             }
             return false
         case .hardState, .entry, .truncation, .snapshot, .caughtUp, .cleanStop, .quarantined,
-            .lostGroupsSettled:
+            .lostGroupsSettled, .periodicEntriesFollow:
             break
         }
         guard let place = groups.index(of: group) else {

@@ -132,8 +132,8 @@ private struct Findings {
         settings: WALSettings, bootID: UInt64, seed: UInt64, now: Moment
     ) -> WriteAheadLog.Recovery {
         let last = chain.links.last
-        let mayHaveForgotten =
-            last?.header.durability == .periodic && !replay.endsWithCleanStop
+        let mayHaveLostWrites =
+            !replay.endsWithCleanStop
             && (replay.lastHeader?.bootID != bootID || names.contains(.suspect))
         var report = replay.report
         report.corruptions =
@@ -142,7 +142,10 @@ private struct Findings {
         var live = SortedMap<GroupID, WriteAheadLog.LiveGroup>()
         for (group, found) in replay.groups {
             var state = found.state
-            if mayHaveForgotten { state.isAmnesiac = true }
+            if mayHaveLostWrites, last?.header.durability == .periodic { state.isAmnesiac = true }
+            if exchange(&state.hasPeriodicEntries, with: false), mayHaveLostWrites {
+                state.mayLackPeriodicEntries = true
+            }
             var slots = found.log.slots
             if let reason = reasonToQuarantine(group, found) {
                 if found.mayBeAnother || !chain.lost.isEmpty {
@@ -245,7 +248,8 @@ extension RecoveredGroup {
             group: group, replica: state.replica,
             initialConfiguration: state.initialConfiguration, hardState: state.hardState,
             snapshot: state.snapshot, entries: entries, deferred: deferred, clock: state.clock,
-            isAmnesiac: state.isAmnesiac, quarantine: state.quarantine)
+            isAmnesiac: state.isAmnesiac, mayLackPeriodicEntries: state.mayLackPeriodicEntries,
+            quarantine: state.quarantine)
     }
 }
 
@@ -265,6 +269,8 @@ package struct RecoveredGroup: Equatable, Sendable {
     package let clock: PersistedClock?
     /// Whether the replica may have lost what it promised, and has not caught up since (docs/decisions/0004).
     package let isAmnesiac: Bool
+    /// The same if only periodic entries can be missing.
+    package let mayLackPeriodicEntries: Bool
     /// When set, nothing but the ids counts, and there are no entries: the replica may have promised what
     /// is not here. It stays so at every start until ``WALRecord/groupRemoved(_:)``.
     package let quarantine: Quarantine?

@@ -104,6 +104,7 @@ package struct WriteAheadLog: Sendable {
     /// See ``syncOpenBatch()``.
     var mustSyncOpenBatch = false
 
+    var background = BackgroundSync()
     var outstanding: Deque<Outstanding> = []
     /// Flushes are numbered from 1 on.
     var lastFlush: UInt64 = 0
@@ -123,6 +124,27 @@ package struct WriteAheadLog: Sendable {
 
     /// Adds a record to the open batch.
     package mutating func append(_ record: WALRecord) {
+        if background.isActive { background.noteRecord(of: record.group, in: lastFlush + 1) }
+        add(record)
+    }
+
+    /// Adds an entry that counts once it is written, if ``awaitedBatch(of:)`` is durable.
+    @inline(never)
+    package mutating func append(periodic entry: LogEntry, of group: GroupID) {
+        guard settings.durability == .sync else { return append(.entry(group, entry)) }
+        // The records before it were not noted.
+        if !background.isActive { syncOpenBatch() }
+        background.notePeriodicEntry()
+        if groups[group]?.state.hasPeriodicEntries != true,
+            !openRecords.contains(.periodicEntriesFollow(group))
+        {
+            append(.periodicEntriesFollow(group))
+        }
+        add(.entry(group, entry))
+    }
+
+    @inline(__always)
+    private mutating func add(_ record: WALRecord) {
         let byteCount = StoredRecord.byteCount(of: record)
         precondition(
             byteCount <= WALLimits.recordByteCount, "a record of \(byteCount) bytes")
@@ -145,8 +167,8 @@ package struct WriteAheadLog: Sendable {
             ? 0 : BatchHeader.batchByteCount(recordByteCount: openRecordByteCount)
     }
 
-    /// Whether no batch is being written, and the open one doesn't wait for a file to go into.
-    package var canFlush: Bool { !isWriting && !awaitsFile }
+    /// Whether no batch is being written, and the open one waits neither for a file to go into nor for an overdue fsync.
+    package var canFlush: Bool { !isWriting && !awaitsFile && !background.isOverdue }
 
     /// Whether the open batch may take entries that could wait for ``canFlush`` instead. The limit bounds their memory, and keeps
     /// the batch within a segment's reserve.
@@ -171,7 +193,10 @@ package struct WriteAheadLog: Sendable {
     /// The highest batch that is on disk, in either mode.
     package var syncedBatch: UInt64 { syncedFlush }
 
-    /// In periodic mode, makes the next fsync due.
+    /// The highest batch that survives a crash of the process.
+    package var writtenBatch: UInt64 { writtenFlush }
+
+    /// Makes the next periodic fsync due.
     package mutating func syncAtNextTick() { lastSync = .zero }
 
     /// About how many bytes of segments hold live entries of `group`: those since its last snapshot.
@@ -242,7 +267,7 @@ package struct WriteAheadLog: Sendable {
         }
     }
 
-    /// In periodic mode, syncs what was written, after a second or when it is much. Asks again for what the disk
+    /// Syncs what was only written, after a second or when it is much. Asks again for what the disk
     /// had no room for. Asks for a spare segment once the WAL has been open for a while: the next
     /// start begins a segment and would wait for it, and this one is no longer busy.
     package mutating func tick(now: Moment, into requests: inout [DiskRequest]) {
@@ -255,11 +280,15 @@ package struct WriteAheadLog: Sendable {
                 make(byteCount: settings.segmentByteCount, into: &requests)
             }
         }
-        guard settings.durability == .periodic, let active, syncRequestedFlush < lastFlush,
+        if background.isActive {
+            background.tick(isSynced: syncedFlush == lastFlush && !hasOpenRecords, now: now.boot)
+        }
+        guard syncRequestedFlush < lastFlush, let active,
             now.boot.milliseconds(since: lastSync) >= WALLimits.syncIntervalMilliseconds
                 || syncedFlush == syncRequestedFlush
                     && active.tail - active.syncedThrough >= WALLimits.unsyncedByteCount
         else { return }
+        if background.isActive { return background.request(through: lastFlush) }
         lastSync = now.boot
         syncRequestedFlush = lastFlush
         requests.append(.sync(segment: active.sequence))
@@ -277,7 +306,11 @@ package struct WriteAheadLog: Sendable {
             isWriting = false
             refusedHead = nil
             writtenFlush = flush
-            if sync { noteSynced(flush: flush, segment: segment, end: end) }
+            if sync {
+                noteSynced(flush: flush, segment: segment, end: end)
+            } else if background.isActive {
+                background.noteWritten(.init(flush: flush, segment: segment, end: end))
+            }
         case .sync(let flush, let segment, let end):
             noteSynced(flush: flush, segment: segment, end: end)
         case .file: break
@@ -286,11 +319,15 @@ package struct WriteAheadLog: Sendable {
     }
 
     mutating func reclaimIfSynced(into requests: inout [DiskRequest]) {
-        if mayReclaim, syncedFlush == lastFlush, lastFlush > 0 { reclaim(into: &requests) }
+        // A background fsync needs its file.
+        if mayReclaim, syncedFlush == lastFlush, lastFlush > 0, background.running == nil {
+            reclaim(into: &requests)
+        }
     }
 
     private mutating func noteSynced(flush: UInt64, segment: UInt64, end: Int) {
-        syncedFlush = max(syncedFlush, flush)
+        guard flush >= syncedFlush else { return }
+        syncedFlush = flush
         if active?.sequence == segment { active?.syncedThrough = end }
     }
 
@@ -306,6 +343,38 @@ package struct WriteAheadLog: Sendable {
         swap(&records, &openRecords)
         openRecordByteCount = 0
         return records
+    }
+
+    // MARK: Background fsyncs
+
+    /// Whether the WAL has had periodic entries lately. The host must then call ``beginBackgroundSync(now:)`` after each tick and
+    /// each completion.
+    package var syncsInBackground: Bool { background.isActive }
+
+    /// The segment whose background fsync is under way.
+    package var backgroundSyncSegment: UInt64? { background.running?.position.segment }
+
+    /// The last batch that must be durable before the group's periodic entries count.
+    package func awaitedBatch(of group: GroupID) -> UInt64 { background.awaitedBatch(of: group) }
+
+    /// Returns the segment that the host must now sync, beside the ``DiskRequest``s and without delaying them.
+    package mutating func beginBackgroundSync(now: Instant) -> UInt64? {
+        guard let position = background.begin(after: syncRequestedFlush, now: now) else {
+            return nil
+        }
+        (syncRequestedFlush, lastSync) = (position.flush, now)
+        return position.segment
+    }
+
+    /// That fsync has succeeded. Returns its duration in nanoseconds.
+    package mutating func endBackgroundSync(now: Instant, into requests: inout [DiskRequest])
+        -> UInt64
+    {
+        let duration = now.nanoseconds(since: background.running?.since ?? now)
+        let position = background.end()
+        noteSynced(flush: position.flush, segment: position.segment, end: position.end)
+        reclaimIfSynced(into: &requests)
+        return duration
     }
 
     // MARK: Start

@@ -14,4 +14,10 @@ extension ClusterMetadata {
         return ParameterTable.find(name)?.kind.clampedNumber(of: text)
             .map { min($0, largestQuantity) }
     }
+
+    /// The databases that `durability-databases` makes periodic.
+    package var periodicDatabases: DatabaseMask {
+        let text = parameters[DurabilityRules.parameterName] ?? ""
+        return (try? DurabilityRules(text, zero: plainDatabaseZero))?.periodic ?? DatabaseMask()
+    }
 }

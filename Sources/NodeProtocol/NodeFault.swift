@@ -228,4 +228,14 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case searchSkipsChanges
     /// A search treats a partly built index as complete.
     case searchSkipsBuild
+    /// A write of a `sync` database is acknowledged with a periodic entry.
+    case syncWriteInPeriodicEntry
+    /// A periodic entry is acknowledged before the entries ahead of it are synced.
+    case periodicEntryOvertakesSync
+    /// A read of a `sync` database goes by the time and index of a periodic entry.
+    case syncReadSeesPeriodicEntry
+    /// Fencing tokens don't skip those of lost periodic entries.
+    case tokensFallWithPeriodicEntries
+    /// A replica that may have lost periodic entries votes as if it had not.
+    case periodicEntriesWithoutAmnesia
 }

@@ -50,4 +50,9 @@ package struct UserRequest: Sendable {
 package enum MetadataRequest: Sendable {
     case parameters([ParameterValue])
     case users(UserRequest)
+
+    package var changesDurability: Bool {
+        guard case .parameters(let values) = self else { return false }
+        return values.contains { $0.name == DurabilityRules.parameterName }
+    }
 }

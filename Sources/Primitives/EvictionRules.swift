@@ -73,8 +73,7 @@ package struct EvictionRules: Equatable, Sendable {
 
     package subscript(database: DatabaseID) -> Rule { rules[Int(database.rawValue)] }
 
-    private static func database(_ name: Substring, zero: DatabaseID) throws(Failure) -> DatabaseID
-    {
+    static func database(_ name: Substring, zero: DatabaseID) throws(Failure) -> DatabaseID {
         if name == "sharded" { return .sharded }
         guard let number = Int(name), 0..<DatabaseID.wholeCount ~= number else {
             throw Failure(

@@ -169,6 +169,8 @@ package enum FeatureVersion {
     package static let queueRestore: UInt16 = 16
     /// The owners of spread keys execute their own commands of a transaction across shards.
     package static let shippedCommands: UInt16 = 16
+    /// Entries of periodic databases commit before their fsync, and the WAL marks the groups that have some.
+    package static let periodicDatabases: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

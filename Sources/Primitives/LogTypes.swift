@@ -83,7 +83,7 @@ package struct Configuration: Equatable, Sendable {
 package enum EntryKind: UInt8, Sendable {
     /// A batch for the state machine.
     case command = 1
-    /// A leader's first entry; its payload is empty.
+    /// A leader's first entry. Its payload is empty unless committed entries may be lost.
     case noop = 2
     /// A ``Configuration``.
     case configuration = 3
@@ -113,9 +113,22 @@ package struct LogEntry: Equatable, Sendable {
     /// What the entry counts for in limits: its payload, and 32 bytes for the rest.
     package var byteCount: Int { payload.count + 32 }
 
-    /// Whether it is the first entry of a leader that a forced recovery has elected: committed entries may be lost before it. Only
-    /// such a no-op has a payload, which older releases ignore.
-    package var beginsForcedTerm: Bool { kind == .noop && payload.count > 0 }
+    /// Whether it is the first entry of a leader that a forced recovery has elected: committed entries may be lost before it. Its
+    /// payload is that leader's wall time, which older releases ignore.
+    package var beginsForcedTerm: Bool { kind == .noop && payload.count == 8 }
+
+    /// Whether it is the first entry of a leader whose voters may have lost periodic entries. Its payload is one byte.
+    package var followsPowerFailure: Bool { kind == .noop && payload.count == 1 }
+
+    /// The first byte of a periodic entry's payload.
+    package static var periodicFormat: UInt8 { 2 }
+
+    /// Whether a shard's entry concerns only periodic databases, so that it counts as soon as it is written. Not for the metadata.
+    package var isPeriodic: Bool {
+        @inline(__always) get {
+            payload.count > 0 && payload.span[0] == Self.periodicFormat && kind == .command
+        }
+    }
 }
 
 /// What a replica must not forget (Raft paper, figure 2): on disk before any message that relies on it is

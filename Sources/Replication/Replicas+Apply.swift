@@ -247,6 +247,10 @@ extension Replicas: ApplyHost {
             services.executor.note(.commit, nanoseconds: duration)
             batch = shards[index].popProposed()
         }
+        let last = PeriodicTail.Point(
+            index: shards[index].appliedIndex, stamp: shards[index].appliedStamp)
+        shards[index].periodicTail.noteEntry(
+            isPeriodic: entry.isPeriodic && shards[index].kind == .shard, after: last)
         // A read between two of its commands must not use an earlier time than they did.
         shards[index].appliedStamp = max(shards[index].appliedStamp, entry.stamp)
         return applier.begin(entry, batch: consume batch, services)

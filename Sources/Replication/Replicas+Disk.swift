@@ -18,9 +18,16 @@ extension Replicas {
             }
             guard shards[index].hasRecordsToFlush else { continue }
             shards[index].hasRecordsToFlush = false
-            diskQueue.add(
-                DiskQueue.BlockedClient(
-                    batch: batch, shard: index, sequence: shards[index].raft.persistSequence))
+            let blocked = DiskQueue.BlockedClient(
+                batch: batch, shard: index, sequence: shards[index].raft.persistSequence)
+            if wal.syncsInBackground,
+                case let awaited = wal.awaitedBatch(of: shards[index].group), awaited < batch
+            {
+                let isEager = services.settings.fault == .periodicEntryOvertakesSync
+                diskQueue.add(periodic: blocked, afterSyncOf: isEager ? 0 : awaited)
+            } else {
+                diskQueue.add(blocked)
+            }
         }
     }
 
@@ -30,7 +37,10 @@ extension Replicas {
     ) {
         if runState.hasFailed { return }
         let duration = diskQueue.measureSync(now: now.boot)
-        diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
+        // A write to the page cache proves nothing about a disk whose fsync is under way.
+        if duration != nil || wal.backgroundSyncSegment == nil {
+            diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
+        }
         if let duration { services.executor.note(.diskSync, nanoseconds: duration) }
         switch outcome {
         case .failed(let code, let operation):
@@ -45,12 +55,56 @@ extension Replicas {
             snapshots.reserve.restore(now: now.boot)
         }
         diskQueue.enqueue { wal.completed(into: &$0) }
-        while let first = diskQueue.popBlockedClient(durableBatch: wal.durableBatch) {
-            shards[first.shard].raft.persisted(
-                through: first.sequence, now: now, into: &raftEffects)
-            handleRaftEffects(of: first.shard, now: now, using: &services)
+        releaseDurable(now: now, using: &services)
+    }
+
+    /// The fsync of a ``LoopEffect/syncSegment(_:)`` has ended.
+    package mutating func segmentSynced(
+        _ outcome: DiskOutcome, now: Moment, using services: inout LoopServices
+    ) {
+        if runState.hasFailed { return }
+        switch outcome {
+        case .failed(let code, let operation), .full(let code, let operation):
+            return failDisk(code: code, operation: operation, using: &services)
+        case .done: break
         }
+        let duration = diskQueue.enqueue { wal.endBackgroundSync(now: now.boot, into: &$0) }
+        diskQueue.noteSync(nanoseconds: duration)
+        diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
+        services.executor.note(.diskSync, nanoseconds: duration)
+        releaseDurable(now: now, using: &services)
+    }
+
+    /// Tells the Raft groups which of their records count now.
+    @inline(__always)
+    private mutating func releaseDurable(now: Moment, using services: inout LoopServices) {
+        while let first = diskQueue.popBlockedClient(durableBatch: wal.durableBatch) {
+            notePersisted(first, now: now, using: &services)
+        }
+        if wal.syncsInBackground { continueBackgroundSync(now: now, using: &services) }
         diskQueue.submit(using: &services)
+    }
+
+    /// Starts the fsync that is due, and releases the periodic entries that need none.
+    @inline(never)
+    mutating func continueBackgroundSync(now: Moment, using services: inout LoopServices) {
+        if let segment = wal.beginBackgroundSync(now: now.boot) {
+            services.outbox.add(.syncSegment(segment))
+        }
+        while let first = diskQueue.popPeriodicClient(
+            writtenBatch: wal.writtenBatch, syncedBatch: wal.syncedBatch)
+        {
+            notePersisted(first, now: now, using: &services)
+        }
+    }
+
+    @inline(__always)
+    private mutating func notePersisted(
+        _ blocked: DiskQueue.BlockedClient, now: Moment, using services: inout LoopServices
+    ) {
+        shards[blocked.shard].raft.persisted(
+            through: blocked.sequence, now: now, into: &raftEffects)
+        handleRaftEffects(of: blocked.shard, now: now, using: &services)
     }
 
     /// The segment that ``DiskRequest/createSegment(_:byteCount:)`` asked for is there, or could not be

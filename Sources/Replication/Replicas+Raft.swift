@@ -63,7 +63,7 @@ extension Replicas {
                 snapshots.loader.add(stored, of: recovered.group)
             }
         }
-        let isAmnesiac = recovered.isAmnesiac && services.settings.fault != .periodicWithoutAmnesia
+        let hasAmnesia = services.settings.fault != .periodicWithoutAmnesia
         let raft = RaftGroup(
             group: recovered.group, replica: recovered.replica,
             recovered: RaftGroup.Recovered(
@@ -71,7 +71,9 @@ extension Replicas {
                 initialConfiguration: recovered.initialConfiguration, entries: recovered.entries,
                 unloadedCount: recovered.deferred.indexes.upperBound
                     - recovered.deferred.indexes.lowerBound, clock: recovered.clock,
-                isAmnesiac: isAmnesiac || services.mayBeStale),
+                isAmnesiac: recovered.isAmnesiac && hasAmnesia || services.mayBeStale,
+                mayLackPeriodicEntries: recovered.mayLackPeriodicEntries
+                    && services.settings.fault != .periodicEntriesWithoutAmnesia),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         let stamp =
@@ -123,7 +125,10 @@ extension Replicas {
     private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
         shard.local.attach(shard.ownedMachine)
-        if shard.appliedIndex > .zero { shard.forgetHistory() }
+        if shard.appliedIndex > .zero {
+            shard.forgetHistory()
+            shard.periodicTail.noteSnapshot()
+        }
         shards.append(shard)
         shards[shards.lastIndex].stateCheckAt = now.boot
         roster.add(shards.lastIndex)
@@ -297,6 +302,10 @@ extension Replicas {
             !shards[index].raft.isTransferring
         else { return }
         if shards[index].payload.isEmpty { beginPayload(of: index, using: &services) }
+        if services.cluster.hasHadPeriodicDatabases {
+            let isPeriodic = PeriodicEntries.allowsOpenBatch(of: shards[index], now: now, services)
+            EntryPayload.mark(&shards[index].payload, isPeriodic: isPeriodic)
+        }
         let payload = shards[index].endPayload()
         let entryIndex = shards[index].raft.propose(payload, now: now, into: &raftEffects)
         if entryIndex == nil, shards[index].isLeader { return }
@@ -402,6 +411,22 @@ extension Replicas {
         }
     }
 
+    /// Logs the metadata's periodic databases in the shards that have other ones.
+    mutating func logDurability(now: Moment, using services: inout LoopServices) {
+        guard services.cluster.hasHadPeriodicDatabases else { return }
+        for index in roster.due {
+            guard
+                let change = PeriodicEntries.change(of: shards[index], now: now, services.cluster),
+                !shards[index].isExpiring
+            else { continue }
+            var bytes: [UInt8] = []
+            change.encode(into: &bytes)
+            appendCommand(bytes.span, at: .none, kind: .durability, to: index, using: &services)
+            // Like an expiry step, only one is in flight.
+            shards[index].open.isExpiring = true
+        }
+    }
+
     // MARK: Effects of Raft
 
     /// Carries out what the group at `index` has asked for since the last call.
@@ -436,6 +461,11 @@ extension Replicas {
         case .persistEntries(let entries):
             for entry in entries {
                 shards[index].heldByteCount += entry.byteCount
+                if entry.isPeriodic, group != .metadata {
+                    wal.append(periodic: entry, of: group)
+                    shards[index].hasRecordsToFlush = true
+                    continue
+                }
                 record(.entry(group, entry), index)
                 if group != .metadata {
                     if EntryPayload.split(by: entry) != nil {
@@ -492,8 +522,13 @@ extension Replicas {
         case .contradicted(let sender, let text):
             services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
         case .overruled(let sender, let text):
-            // With `sync`, one of the two runs on an old copy of its data.
-            guard services.settings.durability == .periodic else {
+            // Unless a power failure can explain it, one of the two runs on an old copy of its data.
+            guard
+                services.settings.durability == .periodic
+                    || services.cluster.hasHadPeriodicDatabases && group != .metadata
+                        && shards[index].entry(at: shards[index].raft.commitIndex)?.isPeriodic
+                            != false
+            else {
                 return services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
             }
             quarantine(

@@ -92,9 +92,10 @@ extension Replicas {
         if isBehindOwnWrite(session, shard, services) {
             return .wait(.backlog(shards[shard].group))
         }
+        let point = shards[shard].readPoint(in: location.database)
         var context = services.executor.readContext(
-            at: location, index: shards[shard].appliedIndex,
-            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+            at: location, index: point.index, appliedStamp: point.stamp,
+            present: shards[shard].view.present)
         context.mayWait = true
         let reply = services.connections.beginReply(to: requester)
         shards[shard].withMachine { services.read(row, request, on: $0, &context, for: session) }
@@ -208,9 +209,10 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
+        let point = shards[shard].readPoint(in: location.database)
         var context = services.executor.readContext(
-            at: location, index: shards[shard].appliedIndex,
-            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+            at: location, index: point.index, appliedStamp: point.stamp,
+            present: shards[shard].view.present)
         if shards[shard].view.lacksRoom { context.inlineWork = inlineWorkWithoutLog }
         let reply = services.connections.beginReply(to: requester)
         if answer(
@@ -240,7 +242,11 @@ extension Replicas {
             ticket: services.connections.reserveReply(for: requester), location: location)
         operation.readFloor = shards[shard].machine?.lastReadScriptTime ?? 0
         let last = services.connections[requester.session].lastWrite(to: shard)
-        if hasLease, last > shards[shard].resolvedOperation {
+        // That write's entry may be periodic.
+        if hasLease, last > shards[shard].resolvedOperation,
+            !services.cluster.hasHadPeriodicDatabases
+                || !shards[shard].isSynced(besidePeriodic: location.database)
+        {
             if scheduler.addRead(request, operation, behind: last, of: shard) { return }
             if let batch = shards[shard].proposedIndex(holding: last) {
                 shards[shard].proposed[batch].batch.addRead(request, operation)
@@ -431,9 +437,10 @@ extension Replicas {
                 return postpone(read, on: index, now: now, using: &services)
             }
         }
+        let point = shards[index].readPoint(in: read.location.database)
         var context = services.executor.readContext(
-            at: read.location, index: shards[index].appliedIndex,
-            appliedStamp: shards[index].appliedStamp, present: shards[index].stamp(now: now))
+            at: read.location, index: point.index, appliedStamp: point.stamp,
+            present: shards[index].stamp(now: now))
         if view(of: index, now: now).lacksRoom { context.inlineWork = inlineWorkWithoutLog }
         services.executor.calls.pause()
         let isAnswered = answer(

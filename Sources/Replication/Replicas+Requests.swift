@@ -563,9 +563,10 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, using services: inout LoopServices
     ) -> Bool {
+        let point = shards[shard].readPoint(in: location.database)
         var context = services.executor.readContext(
-            at: location, index: shards[shard].appliedIndex,
-            appliedStamp: shards[shard].appliedStamp, present: shards[shard].view.present)
+            at: location, index: point.index, appliedStamp: point.stamp,
+            present: shards[shard].view.present)
         // What would have to wait has no final reply.
         context.mayWait = true
         context.touchesKeys = services.touchesKeys(requester.session)

@@ -64,7 +64,8 @@ extension Replicas {
                     slots.contains(cursor.slot) ? cursor : ScanCursor(slot: slots.lowerBound)
                 if case .randomKey(var generator, let total) = walk.purpose {
                     let drawn = shards[shard].ownedMachine.keyspace.randomKey(
-                        in: slots, now: shards[shard].appliedStamp, from: &generator)
+                        in: slots, now: shards[shard].readPoint(in: .sharded).stamp,
+                        from: &generator)
                     // Each key of all that were seen has the same chance to be the one that is kept.
                     let sum = total + drawn.count
                     if let key = drawn.key, generator.below(sum) < drawn.count || walk.keys.isEmpty
@@ -79,7 +80,7 @@ extension Replicas {
                 walk.budget.work = allowed
                 let next = shards[shard].ownedMachine.keyspace.scan(
                     from: start, in: slots, budget: &walk.budget, filter: walk.filter,
-                    now: shards[shard].appliedStamp, into: &walk.keys)
+                    now: shards[shard].readPoint(in: .sharded).stamp, into: &walk.keys)
                 services.executor.workInTurn += allowed - walk.budget.work
                 walk.cursor = next ?? services.cluster.cursor(after: slots)
             }

@@ -127,6 +127,9 @@ extension Replicas {
         services.executor.prepare(&context, forReadAt: location, isLast: false)
         context.blockedClient = number
         context.inlineWork = .max
+        if shards[shard].periodicTail.synced != nil {
+            context.now = shards[shard].readPoint(in: location.database).stamp
+        }
         _ = answer(
             kept: blockedClient.request.span, at: location, on: shard, &context, for: ticket,
             isBound: true, now: now, using: &services)

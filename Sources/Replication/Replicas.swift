@@ -134,6 +134,7 @@ package struct Replicas: ~Copyable {
         if impairment != .none { roster.sweepSoon() }
         roster.beginTick(now: now.boot)
         diskQueue.enqueue { wal.tick(now: now, into: &$0) }
+        if wal.syncsInBackground { continueBackgroundSync(now: now, using: &services) }
         watchDisk(now: now, using: &services)
         return wal.isOpen
     }
@@ -179,6 +180,7 @@ package struct Replicas: ~Copyable {
     package mutating func proposeOwnEntries(now: Moment, using services: inout LoopServices) {
         refuseStuckBatches(using: &services)
         logSpreadRules(now: now, using: &services)
+        logDurability(now: now, using: &services)
         proposeExpiry(now: now, using: &services)
         proposeStateChecks(now: now, using: &services)
         raiseFeatureVersions(now: now, using: &services)

@@ -174,6 +174,7 @@ package struct Shard: ~Copyable {
     package var appliedTerm = Term.zero
     /// The stamp of the last applied entry: what expiry is decided by.
     package var appliedStamp: Int64 = 0
+    package var periodicTail = PeriodicTail()
     /// The configuration at ``appliedIndex``.
     var appliedConfiguration: Configuration
     /// The last term in which this replica tried to hand over before it leaves the group.
@@ -408,6 +409,7 @@ package struct Shard: ~Copyable {
         appliedStamp = max(appliedStamp, snapshot.stamp)
         appliedConfiguration = snapshot.configuration
         slotsSince = snapshot.index
+        periodicTail.noteSnapshot()
         forgetHistory()
     }
 

@@ -70,7 +70,7 @@ package struct WriteGate: Equatable, Sendable {
                 !call.flags.isEmpty
             else { return stopsUndeclared }
             return !call.flags.contains(.noWrites)
-        case .scripts?, .probe?, .keep?, .keyLoan?, .capture?: return false
+        case .scripts?, .probe?, .keep?, .keyLoan?, .capture?, .durability?: return false
         case .functions?, nil: return true
         }
     }

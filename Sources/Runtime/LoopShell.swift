@@ -69,6 +69,8 @@ final class LoopShell {
 
     // Disk.
     private(set) var disk: DiskThread<DiskWork, DiskOutcome?>?
+    /// For background fsyncs; started with the first one.
+    private var fsyncs: DiskThread<UInt64, DiskOutcome>?
     private var snapshots: DiskThread<SnapshotRequest, SnapshotOutcome>?
     /// Outcomes of the segments that were asked for.
     private var segments: Mailbox<DiskOutcome>?
@@ -195,6 +197,7 @@ final class LoopShell {
         if index == 0 { context.workers.close() }
         controlPlane?.finish()
         disk?.finish()
+        fsyncs?.finish()
         snapshots?.finish()
         wal?.finish()
         segments?.close()
@@ -448,6 +451,7 @@ final class LoopShell {
             linksByNode[node]?.first { $0.kind == .bulk }?.tellWhenSent()
             proxyRouter?.post(.tellWhenSent(loop: index), to: node)
         case .disk(let request): perform(request, now: now)
+        case .syncSegment(let number): sync(segment: number)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
         case .relay(let work, let target):
@@ -471,13 +475,12 @@ final class LoopShell {
         }
     }
 
-    /// In periodic mode a plain write is only a copy into the page cache. While the disk thread has nothing
+    /// A write without an fsync is only a copy into the page cache. While the disk thread has nothing
     /// to do it is made here, which saves two changes of threads and keeps the order. Writing to disk is
     /// begun on the disk thread, because that may block.
     private func perform(_ request: DiskRequest, now: Moment) {
         guard let disk, let wal else { return NullDisk.complete(request, of: self, now: now) }
-        if case .write(_, _, let bytes, sync: false) = request,
-            context.configuration.settings.durability == .periodic, disk.outstandingCount == 0,
+        if case .write(_, _, let bytes, sync: false) = request, disk.outstandingCount == 0,
             bytes.count <= Self.inlineWriteByteCount, let outcome = wal.performAtOnce(request)
         {
             needsEndOfTurn = true
@@ -488,6 +491,24 @@ final class LoopShell {
             flushLinks()
             disk.submit(.request(request))
         }
+    }
+
+    private func sync(segment number: UInt64) {
+        guard let wal else { preconditionFailure("a proxy has no segment to sync") }
+        let completed = { [unowned self] (outcomes: [DiskOutcome]) in
+            let now = eventTime()
+            needsEndOfTurn = true
+            for outcome in outcomes { core.segmentSynced(outcome, now: now) }
+        }
+        fsyncs =
+            fsyncs
+            ?? (try? DiskThread(
+                name: "fsync-\(index)", loop: loop, perform: { wal.sync(segment: $0) },
+                completed: completed))
+        flushLinks()
+        // Without a further thread, the event loop has to wait for the disk.
+        guard let fsyncs else { return completed([wal.sync(segment: number)]) }
+        fsyncs.submit(number)
     }
 
     private func post(_ message: CoreMessage, to target: CoreID, now: Moment) {

@@ -191,6 +191,7 @@ struct MetadataReconciler {
             "script-work-limit": FeatureVersion.longCommands,
             "maxmemory-policy": FeatureVersion.eviction,
             "maxmemory-databases": FeatureVersion.eviction,
+            DurabilityRules.parameterName: FeatureVersion.periodicDatabases,
         ]
         return values.compactMap { featureVersions[$0.name] }.max() ?? FeatureVersion.negotiated
     }

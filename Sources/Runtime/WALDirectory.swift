@@ -12,6 +12,7 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
     /// Segments that are kept open: the one that is written and those just before it.
     private static let openLimit = 4
     private static let writebackByteCount = 1 << 20
+    private static let zeroPage = [UInt8](repeating: 0, count: 4096)
 
     private final class OpenSegment {
         let number: UInt64
@@ -20,6 +21,8 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
         var unwritten = 0..<0
         /// Of a segment that this process has begun, while each write is synced.
         var appender: DirectAppender?
+        /// Of such a segment, after its first write that isn't synced: the end of the last page that was written.
+        var cachedEnd: Int?
 
         init(number: UInt64, path: String) throws(SystemError) {
             self.number = number
@@ -166,6 +169,18 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
     /// - Returns: `nil` when it would have to: then the request is still to be performed.
     package func performAtOnce(_ request: DiskRequest) -> DiskOutcome? { try? attempt(request) }
 
+    /// Syncs a segment while other requests are performed. Its own descriptor sees a writeback error even if another fsync has.
+    package func sync(segment number: UInt64) -> DiskOutcome {
+        do throws(SystemError) {
+            try shortage.waiting { () throws(SystemError) in
+                try File(path(of: .segment(number)), O_RDWR).syncData()
+            }
+            return .done
+        } catch {
+            return lock.withLock { fail(error) }
+        }
+    }
+
     /// - Throws: Only that there is no file descriptor, or no room for a write or a name. The request can be tried again
     ///   then.
     private func attempt(_ request: DiskRequest) throws(SystemError) -> DiskOutcome {
@@ -204,14 +219,34 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
 
     /// Puts the bytes of a write into its file, where they don't count before ``execute(_:)``.
     private func write(_ request: DiskRequest) throws(SystemError) {
-        guard case .write(let number, let offset, let bytes, _) = request else { return }
+        guard case .write(let number, let offset, let bytes, let sync) = request else { return }
         let segment = try segment(number)
         if offset == 0, zeros == .written, number >= firstOwnNumber {
             segment.appender = DirectAppender()
         }
+        if !sync, segment.appender != nil {
+            segment.appender?.finish(segment.file)
+            segment.appender = nil
+            segment.cachedEnd = offset
+        }
+        if segment.cachedEnd != nil {
+            try cacheLastPage(of: offset..<offset + bytes.count, segment)
+        }
         if try segment.appender?.write(bytes.span, at: offset, to: segment.file) == nil {
             try segment.file.write(bytes, at: offset)
         }
+    }
+
+    /// Fills the page in which a write will end. The kernel would otherwise read it from the disk, because the segment's zeros
+    /// bypassed the page cache.
+    private func cacheLastPage(of range: Range<Int>, _ segment: OpenSegment) throws(SystemError) {
+        let start = (range.upperBound - 1) / Self.zeroPage.count * Self.zeroPage.count
+        let end = start + Self.zeroPage.count
+        guard start >= max(range.lowerBound, segment.cachedEnd ?? 0),
+            try end <= segment.file.byteCount()
+        else { return }
+        try segment.file.write(Self.zeroPage, at: start)
+        segment.cachedEnd = end
     }
 
     /// Each request gets its file descriptors before it changes anything that can't be changed twice.

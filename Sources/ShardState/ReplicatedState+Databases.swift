@@ -35,10 +35,11 @@ extension ReplicatedState {
     }
 
     /// Does up to about `limit` things that are due at `now`, database by database; the entry `index` of the log says
-    /// so. See ``Keyspace/expireStep(now:limit:isMemoryFull:)``.
+    /// so. See ``Keyspace/expireStep(now:limit:isMemoryFull:)``. A periodic entry leaves the `sync` databases alone.
     @discardableResult
     package func expireStep(
-        now: Int64, index: LogIndex, limit: Int, full: DatabaseMask = DatabaseMask()
+        now: Int64, index: LogIndex, limit: Int, full: DatabaseMask = DatabaseMask(),
+        isPeriodic: Bool = false
     )
         -> ExpiryStep
     {
@@ -46,7 +47,8 @@ extension ReplicatedState {
         let version = UInt32(truncatingIfNeeded: index.rawValue)
         var step = ExpiryStep()
         func run(_ keyspace: inout Keyspace, _ database: DatabaseID) {
-            guard step.doneCount < limit else { return }
+            guard step.doneCount < limit, !isPeriodic || durability.periodic.contains(database)
+            else { return }
             keyspace.version = version
             keyspace.changes.areHeard = isHeard
             keyspace.changes.keepsExpiredElements =
@@ -71,7 +73,9 @@ extension ReplicatedState {
             if number == 0, ledger.hasOpenLoan { continue }
             run(&database.keyspace, .whole(number))
         }
-        if checksOwnership { ledger.arrivals.trim(now: now) }
+        if checksOwnership, !isPeriodic || durability.periodic.contains(.whole(0)) {
+            ledger.arrivals.trim(now: now)
+        }
         return step
     }
 

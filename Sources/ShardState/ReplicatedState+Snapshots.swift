@@ -24,6 +24,7 @@ extension ReplicatedState {
         let hasCounts = !subscriberCounts.isEmpty
         let hasMore =
             hasCounts || checksOwnership || !captureOutbox.isUnused || scriptClock.leadEnd != 0
+            || durability.epoch != 0
         if !parts.isEmpty || !scripts.isEmpty || hasMore { parts.encode(into: &bytes) }
         if !scripts.isEmpty || hasMore { scripts.encode(into: &bytes, isFollowed: hasMore) }
         if checksOwnership {
@@ -34,6 +35,10 @@ extension ReplicatedState {
         if scriptClock.leadEnd != 0 {
             bytes.append(ShardHead.clockLeadMark)
             bytes.append(littleEndian: scriptClock.leadEnd)
+        }
+        if durability.epoch != 0 {
+            bytes.append(ShardHead.durabilityMark)
+            durability.encode(into: &bytes)
         }
         if !captureOutbox.isUnused {
             bytes.append(ShardHead.capturesMark)
@@ -73,6 +78,7 @@ extension ReplicatedState {
             ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         hash ^= outbox.stateHash ^ relayMarks.stateHash ^ captureOutbox.stateHash
+        hash ^= durability.stateHash
         if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) ^ ledger.stateHash }
         if featureVersion != FeatureVersion.first {
             hash ^= SplitMix64.mix(~UInt64(featureVersion))

@@ -28,7 +28,7 @@ package class ReplicatedState {
 
     package final let kind: Kind
     /// The planted bug.
-    final let fault: NodeFault?
+    package final let fault: NodeFault?
 
     // MARK: Durable: in snapshots and checksums
 
@@ -59,6 +59,7 @@ package class ReplicatedState {
     private final var storedBlockedClients = BlockedClientQueue()
     /// See ``ExecutionContext/nextToken()``.
     final var lastToken: UInt64 = 0
+    package final var durability = ShardDurability()
     /// What has come of a request that is too long for one entry.
     package final var requestInParts = RequestInParts()
     package final var scripts = ScriptStore()
@@ -143,13 +144,19 @@ extension ReplicatedState {
         kind == .metadata ? metadata.formatFeatureVersion : featureVersion
     }
 
-    /// Raises the fencing tokens to the wall time in the first entry of a forced term. The shard's clock may be behind the lost
-    /// tokens, which can stem from another leader's or another shard's.
+    /// Raises the fencing tokens above those that may be lost before the first entry of a term.
+    ///
+    /// After a forced recovery they rise to the wall time, because the lost ones can stem from another leader's or another shard's
+    /// clock. Lost periodic entries were stamped within their horizon; a second one covers tokens that ran ahead of the clock.
     package func skipLostTokens(before entry: LogEntry) {
         let payload = entry.payload
-        guard kind == .shard, featureVersion >= FeatureVersion.risingValues, payload.count == 8
-        else { return }
-        lastToken = max(lastToken, payload.span.littleEndian(UInt64.self, at: 0) &* 1000)
+        guard kind == .shard, featureVersion >= FeatureVersion.risingValues else { return }
+        if entry.beginsForcedTerm {
+            lastToken = max(lastToken, payload.span.littleEndian(UInt64.self, at: 0) &* 1000)
+        } else if entry.followsPowerFailure, fault != .tokensFallWithPeriodicEntries {
+            let lead = UInt64(2 * ShardDurability.horizonMilliseconds) * 1000
+            lastToken = max(lastToken, UInt64(max(0, entry.stamp)) &* 1000) &+ lead
+        }
     }
 
     /// Empties the state; the memory is freed later, in slices.
@@ -158,7 +165,7 @@ extension ReplicatedState {
         slots = ServedSlots()
         (spreadRules, ledger) = (SpreadRules(), KeyLedger())
         blockedClients = BlockedClientQueue()
-        lastToken = 0
+        (lastToken, durability) = (0, ShardDurability())
         featureVersion = FeatureVersion.first
         requestInParts = RequestInParts()
         scripts = ScriptStore()

@@ -64,6 +64,17 @@ extension StateMachine {
         return earliest
     }
 
+    /// Whether anything may be due at `now` in a database that is not among `databases`.
+    package func hasDeadline(dueAt now: Int64, outside databases: DatabaseMask) -> Bool {
+        DatabaseID.all.contains { database in
+            guard !databases.contains(database) else { return false }
+            guard let number = database.number else {
+                return keyspace.earliestDeadlineBound ?? .max <= now
+            }
+            return numberedDatabases[number].keyspace.earliestDeadlineBound ?? .max <= now
+        }
+    }
+
     /// See ``Keyspace/forEachListed(from:budget:now:_:)``.
     package func forEachListed(
         in database: DatabaseID, from start: Int, budget: inout Int, now: Int64,

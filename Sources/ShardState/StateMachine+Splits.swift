@@ -76,6 +76,7 @@ extension StateMachine {
             featureVersion, lastToken, scripts
         )
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
+        child.durability = durability
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
         child.noteHiddenKeys()

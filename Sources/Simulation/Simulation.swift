@@ -88,6 +88,9 @@ package enum Simulation {
         if let clients = world.drillClients, world.plan.isAboutSearch {
             return SearchDrill(in: world, clients).run()
         }
+        if let clients = world.drillClients, world.plan.isDurabilityDrill {
+            return DurabilityDrill(in: world, clients).run()
+        }
         if let clients = world.drillClients {
             var drills = Drills(in: world, clients)
             return drills.run()
@@ -246,7 +249,11 @@ extension World {
         scheduleGrowth()
         scheduleSplits()
         scheduleSpreading()
-        if family == nil { changeScriptWorkLimit() }
+        if plan.periodicDatabase != nil {
+            changeDurability()
+        } else if family == nil {
+            changeScriptWorkLimit()
+        }
         for stop in plan.machineStops {
             schedule(.step(.stopMachine(for: stop.length)), after: stop.time)
         }

@@ -15,7 +15,8 @@ struct SimulateCommand: ParsableCommand {
             Each seed bootstraps a cluster, injects faults and lets it recover. The first seed and one in \
             eight of the others run twice, and both runs must be equal. The exit status is 0 when nothing was \
             violated; with --bug it is 0 when the planted bug was found, by a seed that is clean without it, \
-            and the batch ends there. Seeds from \(SimulationPlan.firstMessageSeed) on are about messages, \
+            and the batch ends there. Seeds from \(SimulationPlan.firstPeriodicDatabaseSeed) on have one \
+            periodic database. Those from \(SimulationPlan.firstMessageSeed) on are about messages, \
             keyspace events and tracking, those from \(SimulationPlan.firstEvictionSeed) on about eviction, in \
             those from \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \
             \(SimulationPlan.firstSplitSeed) on shards split, from \(SimulationPlan.firstDrillSeed) on \
@@ -24,6 +25,7 @@ struct SimulateCommand: ParsableCommand {
             \(SimulationPlan.firstSpreadSeed) on, spread keys are lent and moved. From \
             \(SimulationPlan.firstCaptureSeed) on, a stream captures keys of several shards. From \
             \(SimulationPlan.firstSearchSeed) on, searches are compared with scans. From \
+            \(SimulationPlan.firstDurabilitySeed) on, the power fails beside a periodic database. From \
             \(SimulationPlan.firstMixedSeed) on, each seed draws a random combination of features.
             """)
 

@@ -135,7 +135,8 @@ final class LoopHarness {
             core.jobFinished(job, now: now)
         case .interrupt: break
         case .stop(let reason): stopReason = reason
-        case .post, .pauseClient, .resumeClient, .frame, .tellWhenSent, .releaseFreeMemory,
+        case .syncSegment, .post, .pauseClient, .resumeClient, .frame, .tellWhenSent,
+            .releaseFreeMemory,
             .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients, .log:
             break
         }

@@ -73,7 +73,7 @@ struct WALModel: Equatable {
         case .groupCreated(let group, let replica, let configuration):
             groups[group] = Group(replica: replica, initialConfiguration: configuration)
         case .groupRemoved(let group): groups[group] = nil
-        case .cleanStop: break
+        case .cleanStop, .periodicEntriesFollow: break
         case .lostGroupsSettled: mayHaveLostGroups = false
         case .quarantined(let group, let reason):
             change(group) {

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-5ekpJ9Ejm29rJzRh2NuCN1TSAFTRJPi1PVm/YkEG39Q='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-tfuKG4ULYlth6byfTiFf6tgF0afj4M+mwSRNGXKZwNY='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -400,6 +400,8 @@ function showMoves() {
   ]);
 }
 
+const isPeriodic = database => topology?.cluster.periodicDatabases?.includes(`${database ?? "sharded"}`);
+
 function showShards() {
   const rows = topology.shards.map(shard => {
     const others = shard.replicas.filter(replica => replica.node !== shard.leader)
@@ -409,7 +411,8 @@ function showShards() {
     const silent = others.filter(replica => !here.includes(replica)).map(replica => nodeName(replica.node));
     if (silent.length) names.push(`unreachable: ${silent.join(", ")}`);
     return [format(shard.id), isPresent(shard.leader) ? nodeName(shard.leader) : make("span", "critical", "none"),
-            names.join(", "), format(shard.keys), shard.databases?.join(", ") || "–"];
+            names.join(", "), format(shard.keys),
+            shard.databases?.map(database => database + (isPeriodic(database) ? " (periodic)" : "")).join(", ") || "–"];
   });
   show("shards", rows.map(row => row.map(cell => cell.textContent ?? cell)), () => [
     make("h2", "", "Shards"),
@@ -514,7 +517,8 @@ function databaseMemory({ database, keys, bytes, percent, at, prefixes, largest 
                                 `${format(100 * sum(group, "bytes") / sum(prefixes, "bytes"))} %`];
   const rows = prefixes.slice(0, 10).map(prefix => row(make("code", "", prefix.prefix), [prefix]));
   if (prefixes.length > 10) rows.push(row(`${prefixes.length - 10} more`, prefixes.slice(10)));
-  const summary = make("summary", "", make("strong", "", databaseName(database)), `: ${count(keys, "key")}, ${size(bytes)}`);
+  const durability = isPeriodic(database) ? ", periodic durability" : "";
+  const summary = make("summary", "", make("strong", "", databaseName(database)), `: ${count(keys, "key")}, ${size(bytes)}${durability}`);
   const details = make(
     "details", "", summary,
     note(percent < 100 ? `Estimated from the ${percent} % scanned so far.` : `Estimated from the scan of ${clock(at)}.`),

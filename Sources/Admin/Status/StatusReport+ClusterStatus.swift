@@ -15,7 +15,9 @@ extension StatusReport {
                 level: Int(status.featureVersion), balance: status.isBalancing ? nil : false,
                 held: status.isFeatureVersionHeld ? true : nil,
                 sentinelMaster: status.sentinelMaster?.description,
-                lastBackup: status.lastBackupTime),
+                lastBackup: status.lastBackupTime,
+                periodicDatabases: status.periodicDatabases.isEmpty
+                    ? nil : DurabilityRules.names(of: status.periodicDatabases)),
             warnings: status.warnings.map(\.text),
             nodes: status.nodes.map { node in
                 Node(

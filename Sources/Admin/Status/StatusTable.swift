@@ -19,7 +19,10 @@ package struct StatusTable {
             return (report.problems ?? []).flatMap(lines).map(\.escapedForTerminal)
                 .joined(separator: "\n")
         }
-        let heading: [String] = [header, report.backupLine(now: now), report.spread?.text]
+        let durability = report.cluster.periodicDatabases.map {
+            "periodic databases (acknowledged before the fsync): \($0.joined(separator: ", "))"
+        }
+        let heading = [header, durability, report.backupLine(now: now), report.spread?.text]
             .compactMap { $0 }
         let summary: [String] =
             heading + (report.problems ?? []).flatMap(lines) + passed

@@ -21,6 +21,8 @@ package enum ParameterKind: Sendable {
     case outputLimits
     /// See ``EvictionRules``.
     case databaseRules
+    /// See ``DurabilityRules``.
+    case durabilityRules
     /// See ``StalenessRules``.
     case stalenessRules
 
@@ -47,7 +49,7 @@ package enum ParameterKind: Sendable {
         case .saveTimes: return try saveTimes(text)
         case .eventClasses: return try EventClasses.canonical(text)
         case .percentiles: return try percentiles(text, name)
-        case .databaseRules: return try databaseRules(text)
+        case .databaseRules, .durabilityRules: return try databaseRules(text)
         case .stalenessRules: return try StalenessRules(text).text
         case .outputLimits: return try outputLimits(text, present)
         }
@@ -117,7 +119,11 @@ package enum ParameterKind: Sendable {
 
     private func databaseRules(_ text: String) throws(ParameterError) -> String {
         do throws(EvictionRules.Failure) {
-            _ = try EvictionRules(except: text)
+            if case .durabilityRules = self {
+                _ = try DurabilityRules(text)
+            } else {
+                _ = try EvictionRules(except: text)
+            }
         } catch {
             throw ParameterError(error.text)
         }

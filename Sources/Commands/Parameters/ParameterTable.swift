@@ -244,6 +244,11 @@ package enum ParameterTable {
         Parameter(
             "appendfsync", .choice(["everysec", "always", "no"]), "always", .settled,
             note: "`always` for `durability = \"sync\"`, `everysec` for `\"periodic\"`."),
+        Parameter(
+            DurabilityRules.parameterName, .durabilityRules, "", .works,
+            note:
+                "Databases whose writes are acknowledged before their fsync, such as `1:periodic 2:periodic`. Martlet only."
+        ),
         Parameter("no-appendfsync-on-rewrite", .yesNo, "no", .ignored(.tuning)),
         Parameter("auto-aof-rewrite-percentage", .integer(count), "100", .ignored(.tuning)),
         Parameter("auto-aof-rewrite-min-size", .memory(bytes), "67108864", .ignored(.tuning)),

@@ -15,6 +15,8 @@ package enum ScriptCommand: Equatable, Sendable {
     /// No script, but it also needs more of the shard than a keyspace.
     case keyLoan(KeyLoanStep)
     case capture(CaptureRequests.Step)
+    /// See ``DurabilityRequest``.
+    case durability
     /// See ``ScriptDelivery``.
     case probe
     case keep

@@ -25,6 +25,8 @@ package struct GroupInspection: Equatable, Sendable {
     /// index.
     package var isPartlyApplied: Bool
     package var isAmnesiac: Bool
+    /// See ``RaftGroup/marksVotes``.
+    package var marksVotes: Bool
     package var isReady: Bool
     package var isHalted: Bool
     package var isAsleep: Bool
@@ -91,6 +93,7 @@ extension LoopCore {
             appliedStamp: replicas.shards[shard].appliedStamp,
             isPartlyApplied: replicas.isPartlyApplied(shard),
             isAmnesiac: replicas.shards[shard].raft.isAmnesiac,
+            marksVotes: replicas.shards[shard].raft.marksVotes,
             isReady: replicas.shards[shard].isReady,
             isHalted: replicas.shards[shard].isHalted,
             isAsleep: replicas.shards[shard].raft.isAsleep,

@@ -309,6 +309,9 @@ extension LoopCore {
     /// Advances pauses, and keeps the ``WriteGate`` current.
     mutating func tickControls(now: Moment) {
         if !pauseCoordinator.isIdle { advancePauses(now: now) }
+        if !changes.durability.isIdle {
+            _ = perform(changes.durability.advance(now: now.boot, &services), now: now)
+        }
         if services.connections.mayBePaused {
             services.connections.clusterPause.removeExpired(now: now.boot)
             if !services.connections.pause.holdsBack(.writes, now: now.boot) {
@@ -538,6 +541,9 @@ extension LoopCore {
         if courier.owns(carrier) { return receiveLoanReplies(of: carrier, now: now) }
         if captures.courier.owns(carrier) {
             return captures.receiveReplies(of: carrier, now: now.boot, &services)
+        }
+        if changes.durability.owns(carrier) {
+            return _ = perform(changes.durability.receiveReplies(of: carrier, &services), now: now)
         }
         if announcements.takeReplies(of: carrier, now: now.boot, using: &services) { return }
         if let relayed = relay.takeReply(of: carrier, now: now.boot, using: &services) {

@@ -432,6 +432,13 @@ package struct LoopCore: ~Copyable {
         takeReplicaEvents(now: now)
     }
 
+    /// The fsync of a ``LoopEffect/syncSegment(_:)`` has ended.
+    package mutating func segmentSynced(_ outcome: DiskOutcome, now: Moment) {
+        services.executor.present = now
+        replicas.segmentSynced(outcome, now: now, using: &services)
+        takeReplicaEvents(now: now)
+    }
+
     /// The oldest open request for a snapshot file is complete.
     package mutating func snapshotCompleted(_ outcome: SnapshotOutcome, now: Moment) {
         replicas.snapshotCompleted(outcome, now: now, using: &services)

@@ -252,7 +252,7 @@ enum PipelineRuns {
                 if let clock = followerReads.clock(of: shard, in: database, for: index),
                     !database.isSharded
                 {
-                    machine = reader.select(shard, present: clock, replicas)
+                    machine = reader.select(shard, in: database, present: clock, replicas)
                     isFollower = true
                 } else {
                     guard replicas.servesAtOnce(shard, for: index, now: now, services),
@@ -264,7 +264,7 @@ enum PipelineRuns {
                                 at: .here(replicas.shards[shard].view.term), using: services)
                     else { break }
                     machine = reader.select(
-                        shard, present: replicas.shards[shard].view.present, replicas)
+                        shard, in: database, present: replicas.shards[shard].view.present, replicas)
                 }
             }
             if hints.row != command.row { command = PlainReader.Command(Int(hints.row), services) }
@@ -323,7 +323,10 @@ enum PipelineRuns {
         services.connections[index].beginAdmission(of: first, isWrite: false)
         var reader = PlainReader(for: index, services)
         let present = replicas.shards[shard].view.present
-        guard let machine = reader.select(shard, present: present, replicas) else { return nil }
+        guard
+            let machine = reader.select(
+                shard, in: first.location.database, present: present, replicas)
+        else { return nil }
         var command = PlainReader.Command(Int(next.simpleRow), services)
         var (number, count, itemByteCount) = (first.number, 0, 0)
         var longReplyStart: Int?
@@ -338,6 +341,7 @@ enum PipelineRuns {
                     item.touchesKeys == first.touchesKeys, !item.isSubrequest,
                     item.location.database == first.location.database
                         || !services.cluster.hasHadRules
+                            && !services.cluster.hasHadPeriodicDatabases
                 else { break }
                 head = item.head
             }

@@ -118,6 +118,12 @@ struct Settler {
             published[group] = index
             var bytes: [UInt8] = []
             bytes.append(littleEndian: index.rawValue)
+            if services.cluster.hasHadPeriodicDatabases,
+                let synced = replicas.shards[shard].periodicTail.synced
+            {
+                bytes.append(littleEndian: replicas.shards[shard].appliedTerm.rawValue)
+                bytes.append(littleEndian: synced.index.rawValue)
+            }
             for address in incoming.linkedOrigins(for: group, services) {
                 services.outbox.send(.position, bytes, to: address)
             }

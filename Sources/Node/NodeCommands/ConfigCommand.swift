@@ -136,6 +136,10 @@ struct ConfigCommand {
             }
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
+            if case .durabilityRules = parameter.kind {
+                if value.isEmpty, !cluster.hasHadPeriodicDatabases { continue }
+                try checkDurability(parameter, value)
+            }
             if value != present { try checkNames(parameter, value, present: present, users: users) }
             if parameter.effect == .settled {
                 guard value == present else {
@@ -217,6 +221,30 @@ struct ConfigCommand {
         throw .config(
             parameter.name,
             cluster.featureVersionText(FeatureVersion.longCommands, for: "so high a limit"))
+    }
+
+    /// Refuses a durability that an older leader would ignore, or that this node's setting rules out.
+    private func checkDurability(_ parameter: Parameter, _ value: String) throws(CommandError) {
+        let featureVersion = FeatureVersion.periodicDatabases
+        guard
+            cluster.metadata.featureVersion >= featureVersion
+                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
+        else {
+            throw .config(
+                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
+        }
+        let rules: DurabilityRules
+        do throws(EvictionRules.Failure) {
+            rules = try DurabilityRules(value, zero: cluster.plainDatabaseZero)
+        } catch {
+            throw .config(parameter.name, error.text)
+        }
+        if parameters.settings.durability == .periodic, !rules.synced.isEmpty {
+            throw .config(
+                parameter.name,
+                "no database can be sync while the nodes have durability = \"periodic\" (appendfsync everysec)"
+            )
+        }
     }
 
     /// Refuses rules for eviction that this cluster can't follow.

@@ -45,11 +45,11 @@ struct FsyncBarrier: Sendable {
             guard awaited.batch <= wal.syncedBatch else { return }
             synced = awaited.written
         }
-        if wal.durableBatch <= wal.syncedBatch {
+        if wal.writtenBatch <= wal.syncedBatch {
             synced = written
             awaited = nil
         } else {
-            awaited = (wal.durableBatch, written)
+            awaited = (wal.writtenBatch, written)
             wal.syncAtNextTick()
         }
     }

@@ -186,6 +186,9 @@ struct InfoReply {
         section.add("aof_rewrites", report.compactions.count)
         section.add("aof_last_write_status", report.impairment.diskState == "ok" ? "ok" : "err")
         section.add("martlet_durability", settings.durability == .sync ? "sync" : "periodic")
+        section.add(
+            "martlet_periodic_databases",
+            DurabilityRules.names(of: cluster.periodicDatabases).joined(separator: " "))
         section.add("martlet_disk", report.impairment.diskState)
         section.add("martlet_disk_full_count", report.statistics.fullDisks)
         section.add("martlet_disk_hung_count", report.statistics.hungDisks)

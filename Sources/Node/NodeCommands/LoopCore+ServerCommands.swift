@@ -121,7 +121,8 @@ extension LoopCore {
         case .pauseCluster(let kind, let milliseconds):
             return pauseCluster(kind, milliseconds: milliseconds, for: index, now: now)
         case .changeMetadata(let change):
-            let ticket = changes.begin(for: index, &services)
+            let ticket = changes.begin(
+                for: index, changesDurability: change.changesDurability, &services)
             services.outbox.post(.changeMetadata(ticket: ticket, change), to: .controlPlane)
         case .changeTLS(let values):
             let policy = isStandalone ? TLSPolicy(values) : nil

@@ -16,6 +16,8 @@ struct PendingChanges {
         var count: Int?
         /// What the peers get once this process has accepted it.
         var policy: TLSPolicy?
+        /// Whether the reply also waits for the ``DurabilityBarrier``.
+        var changesDurability = false
     }
 
     enum TLSFollowUp {
@@ -27,6 +29,7 @@ struct PendingChanges {
     private var changes = SortedMap<UInt64, Change>()
     /// The queries of peers whose ``TLSPolicy`` the shell is applying, by ticket.
     private var policyQueries = SortedMap<UInt64, UInt64>()
+    var durability = DurabilityBarrier()
 
     func isAwaited(by index: SessionIndex) -> Bool {
         changes.values.contains { $0.ticket.session.index == index }
@@ -34,12 +37,14 @@ struct PendingChanges {
 
     /// Reserves the client's reply, and returns the change's ticket.
     mutating func begin(
-        for index: SessionIndex, policy: TLSPolicy? = nil, _ services: inout LoopServices
+        for index: SessionIndex, policy: TLSPolicy? = nil, changesDurability: Bool = false,
+        _ services: inout LoopServices
     ) -> UInt64 {
         assert(services.connections[index].hasNoPendingReplies, "a change overtakes a request")
         lastTicket += 1
         changes[lastTicket] = Change(
-            ticket: services.connections.reserveReply(for: Requester(index)), policy: policy)
+            ticket: services.connections.reserveReply(for: Requester(index)), policy: policy,
+            changesDurability: changesDurability)
         return lastTicket
     }
 
@@ -90,6 +95,10 @@ struct PendingChanges {
                 continue
             }
             changes[ticket] = nil
+            if change.changesDurability {
+                durability.begin(ticket, for: change.ticket, now: services.executor.present.boot)
+                continue
+            }
             let reply = services.connections.beginReply(change.ticket)
             if let count = change.count {
                 services.connections.writer.integer(count)

@@ -304,7 +304,8 @@ struct FollowerReads: ~Copyable {
             !services.connections.budget.holdsReplies
         else { return false }
         var reader = PlainReader(for: requester.session, services)
-        guard let machine = reader.select(shard, present: clock, replicas) else { return false }
+        guard let machine = reader.select(shard, in: location.database, present: clock, replicas)
+        else { return false }
         let command = PlainReader.Command(row, services)
         let reply = services.connections.beginReply(to: requester)
         guard reader.run(request, command, at: location, on: machine, &services) else {

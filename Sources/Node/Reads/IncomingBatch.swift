@@ -87,7 +87,7 @@ struct IncomingBatch {
             let location = KeyLocation(slot: slot, database: database)
             used += request.bytes.count
             if exchange(&selectedSlot, with: slot) != slot {
-                machine = Self.select(slot, on: follower, for: &reader, now: now, &replicas)
+                machine = Self.select(location, on: follower, for: &reader, now: now, &replicas)
                 if machine?.slots.serves(slot) == false { machine = nil }
             }
             if let machine, reader.run(request, command, at: location, on: machine, &services) {
@@ -121,13 +121,18 @@ struct IncomingBatch {
 
     @inline(always)
     private static func select(
-        _ slot: SlotID, on follower: Follower?, for reader: inout PlainReader, now: Moment,
+        _ location: KeyLocation, on follower: Follower?, for reader: inout PlainReader, now: Moment,
         _ replicas: inout Replicas
     ) -> StateMachine? {
-        if let follower { return reader.select(follower.shard, present: follower.clock, replicas) }
-        guard let shard = replicas.shard(of: slot), replicas.servesByLease(shard, now: now),
+        if let follower {
+            return reader.select(
+                follower.shard, in: location.database, present: follower.clock, replicas)
+        }
+        guard let shard = replicas.shard(of: location.slot),
+            replicas.servesByLease(shard, now: now),
             let machine = reader.select(
-                shard, present: replicas.shards[shard].view.present, replicas),
+                shard, in: location.database, present: replicas.shards[shard].view.present, replicas
+            ),
             machine.checksOwnership
         else { return nil }
         return machine

@@ -56,14 +56,14 @@ struct PlainReader: ~Copyable {
     /// The last of them.
     var usedKeyHash: UInt64? { context.uses.count > 0 ? context.uses.lastHash : nil }
 
-    /// Returns the state to run the next reads on. `present` is the leader's clock.
+    /// Returns the state to run the next reads of `database` on. `present` is the leader's clock.
     @inline(always)
-    mutating func select(_ shard: ShardIndex, present: Int64, _ replicas: borrowing Replicas)
-        -> StateMachine?
-    {
+    mutating func select(
+        _ shard: ShardIndex, in database: DatabaseID, present: Int64, _ replicas: borrowing Replicas
+    ) -> StateMachine? {
         self.shard = shard
-        (context.now, context.present) = (replicas.shards[shard].appliedStamp, present)
-        context.index = replicas.shards[shard].appliedIndex.rawValue
+        let point = replicas.shards[shard].readPoint(in: database)
+        (context.now, context.present, context.index) = (point.stamp, present, point.index.rawValue)
         return replicas.shards[shard].machine
     }
 

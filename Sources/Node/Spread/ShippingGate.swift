@@ -127,9 +127,9 @@ struct ShippingGate {
         _ services: borrowing LoopServices
     ) -> Bool {
         let machine = replicas.shards[shard].ownedMachine
+        let point = replicas.shards[shard].readPoint(in: SpreadRules.database)
         var context = ExecutionContext(
-            now: replicas.shards[shard].appliedStamp,
-            index: replicas.shards[shard].appliedIndex.rawValue,
+            now: point.stamp, index: point.index.rawValue,
             featureVersion: machine.featureVersion, database: SpreadRules.database)
         var frame = RequestFrame()
         var reply = ReplyWriter(isDiscarding: true)

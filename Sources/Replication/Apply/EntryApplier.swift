@@ -90,7 +90,7 @@ struct EntryApplier {
             }
             machine.requestInParts = RequestInParts()
             machine.subscriberCounts = SubscriberCounts()
-            if applying.entry.beginsForcedTerm { machine.skipLostTokens(before: applying.entry) }
+            machine.skipLostTokens(before: applying.entry)
             machine.beginCaptureTerm(isForced: applying.entry.beginsForcedTerm, applying.context)
         case .configuration: break
         case .command where machine.kind == .metadata:
@@ -460,6 +460,12 @@ struct EntryApplier {
             // This drops the clients that are blocked on moving keys, because no write would reach them here.
             blocked.serve(
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
+        case .durability:
+            var reader = ByteReader([UInt8](copying: bytes))
+            guard let durability = try? ShardDurability(reading: &reader) else {
+                return applying.stopBeforeUnreadable()
+            }
+            machine.durability = durability
         case .eventClasses:
             guard bytes.count == 2 else { return applying.stopBeforeUnreadable() }
             local.adopt(
@@ -629,7 +635,8 @@ struct EntryApplier {
         _ services: inout some Services
     ) {
         let step = machine.expireStep(
-            now: applying.entry.stamp, index: index, limit: expiryStepCount, full: full)
+            now: applying.entry.stamp, index: index, limit: expiryStepCount, full: full,
+            isPeriodic: applying.entry.isPeriodic)
         services.executor.workInTurn +=
             step.doneCount * workOfExpiry + step.postponedCount * workOfPostponed + step.work
         services.onLoop {

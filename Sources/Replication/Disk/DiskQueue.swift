@@ -20,6 +20,8 @@ package struct DiskQueue {
     private var unsubmitted: [DiskRequest] = []
     private var inFlight = Deque<(request: DiskRequest, submittedAt: Instant)>()
     private var blockedClients = Deque<BlockedClient>()
+    /// The groups that have only periodic entries in their batch, with the earlier batch that must be synced first.
+    private var periodicClients: [(client: BlockedClient, awaitedBatch: UInt64)] = []
     private(set) var syncLatency = LatencyHistogram()
 
     package var inFlightCount: Int { inFlight.count }
@@ -52,6 +54,9 @@ package struct DiskQueue {
         }
     }
 
+    /// Records the duration of a background fsync.
+    mutating func noteSync(nanoseconds: UInt64) { syncLatency.add(nanoseconds: nanoseconds) }
+
     @discardableResult
     mutating func completeOldest() -> DiskRequest { inFlight.removeFirst().request }
 
@@ -76,7 +81,20 @@ package struct DiskQueue {
         return blockedClients.removeFirst()
     }
 
+    mutating func add(periodic client: BlockedClient, afterSyncOf awaitedBatch: UInt64) {
+        periodicClients.append((client, awaitedBatch))
+    }
+
+    /// Removes the next group whose periodic entries count. It may overtake groups that wait for an fsync.
+    mutating func popPeriodicClient(writtenBatch: UInt64, syncedBatch: UInt64) -> BlockedClient? {
+        periodicClients.firstIndex {
+            $0.client.batch <= writtenBatch && $0.awaitedBatch <= syncedBatch
+        }
+        .map { periodicClients.remove(at: $0).client }
+    }
+
     mutating func removeBlockedClients(of shard: ShardIndex) {
+        periodicClients.removeAll { $0.client.shard == shard }
         blockedClients.removeAll { $0.shard == shard }
     }
 }

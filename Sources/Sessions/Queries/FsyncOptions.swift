@@ -38,7 +38,10 @@ package struct FsyncOptions: Sendable {
         timeoutMilliseconds = Int(timeout)
         // Also a quorum of the configuration before the last replica was added.
         let quorums = services.cluster.metadata.shards.values.map { ($0.replicas.count + 1) / 2 }
-        certainCount = services.settings.durability == .sync ? quorums.min() ?? 0 : 0
+        // The connection may have written to any database.
+        let isSynced =
+            services.settings.durability == .sync && services.cluster.periodicDatabases.isEmpty
+        certainCount = isSynced ? quorums.min() ?? 0 : 0
     }
 
     package func answer(syncedCount: Int, into reply: inout ReplyWriter) {

@@ -34,6 +34,10 @@ package struct ClusterView: Sendable {
     package private(set) var plainDatabaseZero: DatabaseID
     /// Those of ``metadata``, parsed.
     package private(set) var spreadRules = SpreadRules()
+    /// The databases that `durability-databases` makes periodic.
+    package private(set) var periodicDatabases = DatabaseMask()
+    /// Whether that parameter has ever been set.
+    package private(set) var hasHadPeriodicDatabases = false
     package private(set) var hasSpreadKeys = false
     /// It stays on after the last rule is removed, because some node may still route by that rule.
     package private(set) var hasHadRules = false
@@ -90,6 +94,8 @@ package struct ClusterView: Sendable {
         spreadRules = state.spreadRules
         (hasSpreadKeys, hasHadRules) = (spreadRules.isActive, spreadRules.version > 0)
         if state.isCreated { plainDatabaseZero = state.plainDatabaseZero }
+        hasHadPeriodicDatabases = state.parameters[DurabilityRules.parameterName] != nil
+        periodicDatabases = state.periodicDatabases
         _ = finishSplits()
         return true
     }

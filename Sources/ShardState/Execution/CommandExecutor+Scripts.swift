@@ -30,6 +30,7 @@ extension CommandExecutor {
             machine.releaseNotifications(in: context.database, work: &workInTurn)
         case .capture(let step):
             reply.bulk(try CaptureStep(step, request).run(on: machine, now: context.now))
+        case .durability: reply.bulk(machine.durability.periodic.encode())
         case .probe:
             ScriptDelivery.probe(request, &machine.scripts, present: context.present, &reply)
         case .keep:

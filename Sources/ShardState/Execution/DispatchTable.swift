@@ -209,7 +209,9 @@ package struct DispatchTable: Sendable {
             rows[index].subcommands = Int16(range.lowerBound)..<Int16(range.upperBound)
         }
         let firstPartitionRow = rows.count
-        for row in CommandCatalog.linked.partitionRows + StoreRequests.rows
+        for row in CommandCatalog.linked.partitionRows + StoreRequests.rows + [
+            DurabilityRequest.row
+        ]
             + MessageCommands.nodeRows + KeyLoanStep.rows + CaptureRequests.rows
         {
             append(row, isOfClients: false)

@@ -57,12 +57,14 @@ package enum EntryCommandKind: UInt8, Sendable {
     case chained = 164
     /// A ``KeyLoanStep``. Its entry is synced with any durability, because another shard acts on it.
     case keyLoan = 166
+    /// Adopt the ``ShardDurability`` that takes the place of the request.
+    case durability = 168
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.
 ///
 /// Layout, all integers with the lowest byte first:
-/// `UInt8` format (1) · `UInt16` feature version · `UInt64` seed · `UInt32` command count, then for each
+/// `UInt8` format (1, or ``LogEntry/periodicFormat``) · `UInt16` feature version · `UInt64` seed · `UInt32` command count, then for each
 /// command `UInt32` byte count · `UInt16` slot · `UInt8` kind · `UInt8` database · the request as
 /// the client sent it. A tick is an entry without commands.
 ///
@@ -210,6 +212,11 @@ package enum EntryPayload {
         bytes.store(littleEndian: featureVersion, at: 1)
     }
 
+    /// See ``LogEntry/isPeriodic``.
+    package static func mark(_ bytes: inout ByteBuffer, isPeriodic: Bool) {
+        bytes.store(littleEndian: isPeriodic ? LogEntry.periodicFormat : format, at: 0)
+    }
+
     /// The header of a payload.
     package struct Header {
         package var featureVersion: UInt16
@@ -218,7 +225,7 @@ package enum EntryPayload {
     }
 
     package static func header(of bytes: Span<UInt8>) throws(DecodingFailure) -> Header {
-        guard bytes.count >= headerByteCount, bytes[0] == format else {
+        guard bytes.count >= headerByteCount, format...LogEntry.periodicFormat ~= bytes[0] else {
             throw DecodingFailure(what: "entry header", offset: 0)
         }
         return Header(

@@ -22,7 +22,8 @@ import Topology
 /// (``ScriptStore``), and from feature version 14 on ``SubscriberCounts``.
 /// From feature version 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
-/// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two, and ``StagedValues`` have blocks.
+/// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two, then a byte 6 and the
+/// ``ShardDurability``, and ``StagedValues`` have blocks.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The metadata has one block, with its state. Term, membership
 /// and clock are in the WAL's record of the snapshot, and are sent with each chunk of it.
@@ -41,6 +42,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var blockedClients = BlockedClientQueue()
     fileprivate var lastToken: UInt64 = 0
     fileprivate var scriptClock = ScriptClock()
+    fileprivate var durability = ShardDurability()
     fileprivate var outbox = MessageOutbox()
     fileprivate var relayMarks = RelayMarks()
     fileprivate var requestInParts = RequestInParts()
@@ -56,6 +58,7 @@ package struct ShardHead: ~Copyable {
     static let capturesMark: UInt8 = 3
     static let clockLeadMark: UInt8 = 4
     static let shippedCommandsMark: UInt8 = 5
+    static let durabilityMark: UInt8 = 6
 
     package static func scripts(
         in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16
@@ -93,6 +96,11 @@ package struct ShardHead: ~Copyable {
             let leadEnd = try rest.read(Int64.self, "lead of the script clock")
             scriptClock = ScriptClock(lastLogged: scriptClock.lastLogged, leadEnd: leadEnd)
             reader = rest
+        }
+        rest = reader
+        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.durabilityMark {
+            reader = rest
+            durability = try ShardDurability(reading: &reader)
         }
         rest = reader
         if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.capturesMark {
@@ -266,7 +274,9 @@ package final class SnapshotFileReader {
             (machine.slots, machine.spreadRules) = (slots, state.head.spreadRules)
             swap(&machine.blockedClients, &state.head.blockedClients)
             (machine.lastToken, machine.ledger) = (state.head.lastToken, state.head.ledger)
-            machine.scriptClock = state.head.scriptClock
+            (machine.scriptClock, machine.durability) = (
+                state.head.scriptClock, state.head.durability
+            )
             (machine.outbox, machine.relayMarks) = (state.head.outbox, state.head.relayMarks)
             machine.captureOutbox = exchange(&state.head.captureOutbox, with: CaptureOutbox())
             machine.featureVersion = blocks.featureVersion

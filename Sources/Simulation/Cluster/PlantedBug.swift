@@ -132,6 +132,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case readScriptOvertaken = "read-script-overtaken"
     case reserveStaysClosed = "reserve-stays-closed"
     case producersUseReserve = "producers-use-reserve"
+    case syncWriteInPeriodicEntry = "sync-write-in-periodic-entry"
+    case periodicEntryOvertakesSync = "periodic-entry-overtakes-sync"
+    case syncReadSeesPeriodicEntry = "sync-read-sees-periodic-entry"
+    case tokensFallWithPeriodicEntries = "tokens-fall-with-periodic-entries"
+    case periodicEntriesWithoutAmnesia = "periodic-entries-without-amnesia"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -186,6 +191,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         let ofMixed: [Self] = [
             .moveDropsTokens, .eventsOvertakeCustody, .loanedKeyEvicted, .readScriptOvertaken,
         ]
+        let ofDurability: [Self] = [
+            .syncWriteInPeriodicEntry, .periodicEntryOvertakesSync, .syncReadSeesPeriodicEntry,
+            .tokensFallWithPeriodicEntries, .periodicEntriesWithoutAmnesia,
+        ]
+        if ofDurability.contains(self) { return SimulationPlan.firstDurabilitySeed }
         if ofMixed.contains(self) { return SimulationPlan.firstMixedSeed }
         if ofSearch.contains(self) { return SimulationPlan.firstSearchSeed }
         if ofSpreadKeys.contains(self) { return SimulationPlan.firstSpreadSeed }
@@ -343,6 +353,15 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .indexMissesEviction: "a search index keeps evicted keys"
         case .searchSkipsChanges: "a search drops the changes that its index has yet to follow"
         case .searchSkipsBuild: "a search treats a partly built index as complete"
+        case .syncWriteInPeriodicEntry:
+            "a write of a sync database is acknowledged before its fsync"
+        case .periodicEntryOvertakesSync: "a periodic entry commits the unsynced entries before it"
+        case .syncReadSeesPeriodicEntry:
+            "a key of a sync database expires by the time of a periodic entry"
+        case .tokensFallWithPeriodicEntries:
+            "fencing tokens of lost periodic entries are issued again"
+        case .periodicEntriesWithoutAmnesia:
+            "a replica that has lost periodic entries votes as if it had not"
         case .scriptTimeOfEntry: "scripts of one millisecond see the same TIME"
         case .scriptInfoCountsHeap:
             "INFO in a script counts removed TTLs until a snapshot is loaded"
@@ -486,6 +505,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .indexMissesEviction: .node(.indexMissesEviction)
         case .searchSkipsChanges: .node(.searchSkipsChanges)
         case .searchSkipsBuild: .node(.searchSkipsBuild)
+        case .syncWriteInPeriodicEntry: .node(.syncWriteInPeriodicEntry)
+        case .periodicEntryOvertakesSync: .node(.periodicEntryOvertakesSync)
+        case .syncReadSeesPeriodicEntry: .node(.syncReadSeesPeriodicEntry)
+        case .tokensFallWithPeriodicEntries: .node(.tokensFallWithPeriodicEntries)
+        case .periodicEntriesWithoutAmnesia: .node(.periodicEntriesWithoutAmnesia)
         case .scriptTimeOfEntry: .node(.scriptTimeOfEntry)
         case .scriptInfoCountsHeap: .node(.scriptInfoCountsHeap)
         }

@@ -34,6 +34,7 @@ package struct SimulationPlan: Sendable {
     package var replicationFactor: Int
     /// How many nodes are in the list of seeds; the others join.
     package var seedNodeCount: Int
+    /// The weakest of any database.
     package var durability: Durability
     /// Whether the metadata group's voters change during the run.
     package var changesMembers: Bool
@@ -90,6 +91,8 @@ package struct SimulationPlan: Sendable {
     package static let operationCount = 800
     /// How long the faults go on.
     package static let duration: UInt64 = .seconds(25)
+    /// In the 100,000 seeds from this one on, `sync` nodes have a database that is periodic at times.
+    package static let firstPeriodicDatabaseSeed: UInt64 = 500_001
     /// From this seed on, runs are about messages, keyspace events and tracking.
     package static let firstMessageSeed: UInt64 = 1_000_001
     /// How long the faults go on in those.
@@ -110,6 +113,8 @@ package struct SimulationPlan: Sendable {
     package static let firstCaptureSeed: UInt64 = 8_000_001
     /// From this seed on, the drill is ``SearchDrill``.
     package static let firstSearchSeed: UInt64 = 9_000_001
+    /// In the 100,000 seeds from this one on, the drill is ``DurabilityDrill``.
+    package static let firstDurabilitySeed: UInt64 = 9_500_001
     /// From this seed on, each run draws its ``features``.
     package static let firstMixedSeed: UInt64 = 10_000_001
 
@@ -117,7 +122,20 @@ package struct SimulationPlan: Sendable {
         firstDrillSeed..<firstSpreadSeed ~= seed || firstSearchSeed..<firstMixedSeed ~= seed
     }
 
-    var isAboutSearch: Bool { Self.firstSearchSeed..<Self.firstMixedSeed ~= seed }
+    var isAboutSearch: Bool {
+        Self.firstSearchSeed..<Self.firstMixedSeed ~= seed && !isDurabilityDrill
+    }
+    var isDurabilityDrill: Bool { Self.firstDurabilitySeed..<9_600_001 ~= seed }
+    /// The only database that may lose acknowledged writes, where the nodes are `sync`.
+    var periodicDatabase: DatabaseID? {
+        if isDurabilityDrill { return .whole(1) }
+        guard Self.firstPeriodicDatabaseSeed..<600_001 ~= seed else { return nil }
+        return seed % 4 < 2 ? .whole(0) : .sharded
+    }
+    /// The nodes' setting.
+    var nodeDurability: Durability { periodicDatabase == nil ? durability : .sync }
+    /// Whether replicas that may lack periodic entries give up waiting for the others, so that one power cut can lose some.
+    var limitsAmnesia: Bool { isDurabilityDrill || periodicDatabase != nil && seed % 2 == 1 }
     var isAboutCapture: Bool { Self.firstCaptureSeed..<Self.firstSearchSeed ~= seed }
     package var isAboutSplits: Bool {
         features?.contains(.splits) ?? (seed >= Self.firstSplitSeed && !isDrill)
@@ -240,10 +258,12 @@ package struct SimulationPlan: Sendable {
         endsWithSilentLinks = generator.chance(percent: 30)
         if generator.chance(percent: 20) { partitionKinds = PartitionKind.collections }
         if isAboutScripts || isAboutSearch { adaptToScripts() }
+        if periodicDatabase != nil { adaptToPeriodicDatabase() }
         if seed >= Self.firstMixedSeed {
             adapt(to: Feature.draw(&generator), &generator)
         } else if isDrill {
             adaptToDrills(&generator)
+            if isDurabilityDrill { adaptToDurabilityDrill() }
         } else if isAboutSplits {
             adaptToSplits(&generator)
             if hasSpreadKeys { adaptToSpreadKeys() }
@@ -290,6 +310,21 @@ package struct SimulationPlan: Sendable {
         diskSpeed.stallPercent = 0
         // The drills' values of 16 kB would need more syncs than fit into a request's timeout.
         if diskSpeed.syncMean >= .milliseconds(4) { partByteCount = max(partByteCount, 80) }
+    }
+
+    private mutating func adaptToPeriodicDatabase() {
+        (durability, plainDatabaseZero, upgrades) = (.periodic, .whole(0), [])
+        kinds[2] = seed % 3 == 0 ? .powerCutOfVoters : .powerCut
+        for number in faults.indices where number % 3 == 2 { faults[number].kind = kinds[2] }
+        if !limitsAmnesia { raft.periodicAmnesiaMilliseconds = 3_600_000 }
+    }
+
+    /// Elections are much faster than an amnesia ends, and an idle shard logs nothing.
+    private mutating func adaptToDurabilityDrill() {
+        (nodeCount, seedNodeCount, replicationFactor, nodeTimings) = (3, 3, 3, [])
+        raft.electionMilliseconds = 300
+        raft.leaseMilliseconds = min(raft.leaseMilliseconds, 270)
+        stateCheckMilliseconds = 600_000
     }
 
     /// A small cluster with far more data than in the other drills, which goes in larger pieces.
@@ -464,7 +499,10 @@ extension SimulationPlan: CustomStringConvertible {
         let topics =
             features.map { "; with " + $0.map(\.rawValue).joined(separator: ", ") }
             ?? (isAboutSplits ? splitting : "")
-        let drills = isAboutSearch ? "search drill" : isAboutScripts ? "script drill" : "drills"
+        let drills =
+            isDurabilityDrill
+            ? "durability drill"
+            : isAboutSearch ? "search drill" : isAboutScripts ? "script drill" : "drills"
         let names = isDrill ? drills : kinds.map { "\($0)" }.joined(separator: ", ")
         let timeouts =
             nodeTimings.isEmpty
@@ -481,6 +519,9 @@ extension SimulationPlan: CustomStringConvertible {
             + (isAboutMessages ? ", messages" : "") + topics
             + (memory.map { ", \($0)" } ?? "")
             + (growth.map { ", \($0)" } ?? "")
+            + (periodicDatabase.map {
+                ", periodic only in database \($0.number?.description ?? "sharded")"
+            } ?? "")
             + (lossOfMajority == nil ? "" : ", a majority is lost")
             + (upgrades.isEmpty ? "" : ", \(upgrades.count) upgrades")
             + (machineStops.isEmpty ? "" : ", machines are paused")

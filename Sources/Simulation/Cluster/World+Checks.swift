@@ -57,7 +57,9 @@ extension World {
             host.core.inspect().contains { shown in
                 // In the metadata, what was lost may have changed who votes.
                 shown.group == group
-                    && (group == .metadata || !shown.configuration.hasVote(shown.replica))
+                    && (group == .metadata
+                        ? plan.nodeDurability == .periodic
+                        : plan.limitsAmnesia || !shown.configuration.hasVote(shown.replica))
                     && commits.mayHoldLostEntries(
                         group, Member(replica: shown.replica, node: process.nodeID))
             }
@@ -96,7 +98,7 @@ extension World {
             group: shown.group, member: member, term: shown.term,
             configuration: shown.configuration, configurationIndex: shown.configurationIndex,
             commitIndex: shown.commitIndex, durableIndex: shown.durableIndex,
-            isAmnesiac: shown.isAmnesiac)
+            isAmnesiac: shown.marksVotes)
         if let fault = majorities.leads(leadership) { violate(fault) }
     }
 
@@ -306,7 +308,11 @@ extension World {
         let judge = HistoryJudge(bound: bound, settledAt: settledAt)
         let found = judge.judge(workload.partitions.indices, reducedCount: 1) { number in
             var partition = workload.partitions[number]
-            partition.history = partition.history.map(weakened)
+            if plan.periodicDatabase ?? partition.database == partition.database {
+                // A replica that is cut off from a new leader can keep lost writes for any time.
+                let isUnbounded = plan.limitsAmnesia && !allowedLosses.isEmpty
+                partition.history = isUnbounded ? [] : partition.history.map(weakened)
+            }
             partition.forgetTokens(knownFrom: workload.partitions[number].history)
             if trace.observer != nil {
                 for entry in partition.history {

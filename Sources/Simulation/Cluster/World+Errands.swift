@@ -19,6 +19,7 @@ extension World {
         case 7 where !plan.isAboutSplits: spoilSomeReplica()
         // The scripts of a family's clients must run to their end.
         case 8 where family == nil: changeScriptWorkLimit()
+        case 9 where plan.periodicDatabase != nil: changeDurability()
         default: writeToMetadata()
         }
     }
@@ -69,10 +70,21 @@ extension World {
     /// Nodes hear of it at different places of their shards' logs.
     func changeScriptWorkLimit() {
         let limit = random.choice(of: ScriptDrawer.workLimits)
+        set(ParameterValue("script-work-limit", "\(limit)"))
+    }
+
+    func changeDurability() {
+        guard let database = plan.periodicDatabase else { return }
+        let mode =
+            metadata.periodicDatabases.isEmpty || random.chance(percent: 50) ? "periodic" : "sync"
+        let name = database.number?.description ?? "sharded"
+        set(ParameterValue(DurabilityRules.parameterName, "\(name):\(mode)"))
+    }
+
+    private func set(_ value: ParameterValue) {
         guard let node = metadata.nodes.keys.first else { return }
         let change = ParameterChange(
-            node: node, mark: ParameterChangeMark(process: now, number: 1),
-            values: [ParameterValue("script-work-limit", "\(limit)")])
+            node: node, mark: ParameterChangeMark(process: now, number: 1), values: [value])
         for index in nodes.indices { post(.proposeMetadata(.setParameters(change)), to: index) }
     }
 

@@ -383,7 +383,7 @@ extension World {
         }
     }
 
-    private func setSpeed(_ speed: DiskSpeed, of node: Int) {
+    func setSpeed(_ speed: DiskSpeed, of node: Int) {
         for disk in nodes[node].disks.indices { nodes[node].disks[disk].speed = speed }
     }
 

@@ -115,12 +115,12 @@ extension World {
 
     private func loopSettings(_ node: Int, _ nodeID: NodeID, _ loop: Int) -> LoopSettings {
         let wal = WALSettings(
-            segmentByteCount: plan.segmentByteCount, durability: plan.durability,
+            segmentByteCount: plan.segmentByteCount, durability: plan.nodeDurability,
             fault: bug?.walFault)
         var settings = LoopSettings(nodeID: nodeID, wal: wal)
         settings.loopIndex = loop
         settings.loopCount = plan.loopCount
-        settings.durability = plan.durability
+        settings.durability = plan.nodeDurability
         settings.raft = plan.raft
         settings.growth = growthSettings
         settings.limits.entryCacheByteCount = plan.cacheByteCount
@@ -255,13 +255,14 @@ extension World {
         let forgetful = nodes.filter { $0.forgotSince != nil }
         // Every group has three or more replicas: two that forget may be a majority of one.
         let majority = min(plan.replicationFactor, plan.seedNodeCount) / 2 + 1
-        guard forgetful.count >= majority else { return }
+        guard forgetful.count >= majority || plan.limitsAmnesia else { return }
         let start = forgetful.compactMap(\.forgotSince).min() ?? time
         allowedLosses.append(min(start, now)...now + .seconds(1))
         marks[.allowedLosses] += 1
         canonical.allowRewrite()
         commits.allowRewrite()
         stamps.allowRewrite()
+        guard plan.nodeDurability == .periodic else { return }
         metadataHistory.allowRewrite()
         // The nodes tell again what they have.
         (metadata, isMetadataInDoubt) = (ClusterMetadata(), true)

@@ -256,6 +256,8 @@ final class World {
             process(life)?.loops[loop].runner.run(job)
             withLoop(life, loop) { core, moment in core.jobFinished(job, now: moment) }
         case .diskDone(let life, let disk): finishDisk(life, disk)
+        case .segmentSynced(let life, let loop, let segment, let since):
+            finishSync(of: segment, since: since, life, loop)
         case .readResumes(let life, let disk): resumeRead(life, disk)
         case .stream(.arrival(let id, let end)): arrive(id, end)
         case .stream(.close(let id, let end)): closeArrives(id, end)
@@ -283,7 +285,7 @@ final class World {
         case .tick(let life, _), .controlPlaneTick(let life), .linkIsFree(let life, _, _),
             .endTurn(let life, _),
             .post(let life, _, _, _), .relay(let life, _, _, _), .diskDone(let life, _),
-            .readResumes(let life, _),
+            .readResumes(let life, _), .segmentSynced(let life, _, _, _),
             .dial(let life, _),
             .jobDone(let life, _, _), .writable(let life, _, _):
             life.node
@@ -338,7 +340,7 @@ final class World {
     private func endTurn(_ life: NodeLife, _ loop: Int) {
         guard let host = process(life)?.loops[loop] else { return }
         trace.record(.turn, at: now, host: life.node, UInt64(loop))
-        if plan.durability == .sync {
+        if plan.nodeDurability == .sync {
             var requests: [LoopEffect] = []
             host.core.startFsync(now: moment(life.node), into: &requests)
             for request in requests { perform(request, life, loop) }
@@ -401,6 +403,10 @@ final class World {
         case .tellWhenSent(let node):
             schedule(.linkIsFree(life, loop: loop, to: node), after: .microseconds(50))
         case .disk(let request): submit(DiskOperation(request), life, disk: loop)
+        case .syncSegment(let segment):
+            schedule(
+                .segmentSynced(life, loop: loop, segment: segment, since: now),
+                after: nodes[life.node].disks[loop].drawSyncDuration())
         case .snapshot(let request): submit(DiskOperation(request), life, disk: loop)
         case .relay(let work, let receiver):
             schedule(.relay(life, work, from: loop, to: receiver), after: .microseconds(5))
@@ -504,6 +510,22 @@ final class World {
             finishWAL(operation, result, life, disk)
         }
         beginDisk(life, disk)
+    }
+
+    private func finishSync(of segment: UInt64, since: UInt64, _ life: NodeLife, _ loop: Int) {
+        guard process(life) != nil else { return }
+        if nodes[life.node].disks[loop].isHung {
+            return schedule(
+                .segmentSynced(life, loop: loop, segment: segment, since: since),
+                after: .milliseconds(10))
+        }
+        let name = WALFile.segment(segment).name
+        let isDone = nodes[life.node].disks[loop].syncBesideQueue(name, through: since)
+        trace.record(.disk, at: now, host: life.node, UInt64(loop), segment, detail: "fsync")
+        withLoop(life, loop) { core, moment in
+            core.segmentSynced(
+                isDone ? .done : .failed(code: 5, operation: "fdatasync"), now: moment)
+        }
     }
 
     private func resumeRead(_ life: NodeLife, _ disk: Int) {

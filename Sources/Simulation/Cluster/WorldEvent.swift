@@ -10,6 +10,8 @@ enum WorldEvent: Sendable {
     case endTurn(NodeLife, loop: Int)
     indirect case post(NodeLife, CoreMessage, from: CoreID, to: CoreID)
     indirect case relay(NodeLife, RelayedWork, from: Int, to: Int)
+    /// The fsync of a segment ends, which covers what was written before `since`.
+    case segmentSynced(NodeLife, loop: Int, segment: UInt64, since: UInt64)
     case diskDone(NodeLife, disk: Int)
     /// The stall of a snapshot thread ends.
     case readResumes(NodeLife, disk: Int)

@@ -89,24 +89,39 @@ package struct VirtualDisk: Sendable {
             return .full
         }
         if operation.waitsForDisk, failsNextSync {
-            failsNextSync = false
-            hasFailed = true
             if case .write(let name, let offset, let bytes, _) = operation {
                 update(name) { $0.write(bytes, at: offset, time: now) }
             }
-            if let failureMarker, index(of: failureMarker) == nil {
-                files.append(VirtualFile(name: failureMarker, content: []))
-            }
-            let loss = UnsyncedLoss.draw(from: &generator)
-            for index in files.indices {
-                files[index].failSync(loss, keepsPages: false, generator: &generator)
-            }
+            failSync()
             return .failed
         }
         perform(operation, now)
         return switch operation {
         case .reserve, .giveReserve: .reserved(byteCount: reservedByteCount)
         default: .done
+        }
+    }
+
+    /// How long an fsync takes that runs beside the queue.
+    mutating func drawSyncDuration() -> UInt64 {
+        speed.duration(of: .sync(name: ""), generator: &generator)
+    }
+
+    /// Ends such an fsync, which began at `time`, and returns whether it has succeeded.
+    mutating func syncBesideQueue(_ name: String, through time: UInt64) -> Bool {
+        if failsNextSync { failSync() }
+        if !hasFailed { update(name) { $0.sync(through: time) } }
+        return !hasFailed
+    }
+
+    private mutating func failSync() {
+        (failsNextSync, hasFailed) = (false, true)
+        if let failureMarker, index(of: failureMarker) == nil {
+            files.append(VirtualFile(name: failureMarker, content: []))
+        }
+        let loss = UnsyncedLoss.draw(from: &generator)
+        for index in files.indices {
+            files[index].failSync(loss, keepsPages: false, generator: &generator)
         }
     }
 

@@ -65,9 +65,10 @@ package struct VirtualFile: Sendable {
         appendedByteCount = 0
     }
 
-    package mutating func sync() {
-        for write in pending { apply(write, in: 0..<content.count) }
-        pending.removeAll()
+    package mutating func sync(through time: UInt64 = .max) {
+        let covered = pending.prefix { $0.time <= time }
+        for write in covered { apply(write, in: 0..<content.count) }
+        pending.removeFirst(covered.count)
     }
 
     /// Every sector takes the state after one of the writes since the last sync, or before all.

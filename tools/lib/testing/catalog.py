@@ -15,6 +15,7 @@ DEFAULT_SEEDS = (1, 20)
 # Each range runs as one batch, because a batch must reach every rare path of its scenario.
 SEED_FAMILIES = [
     (1, 294),  # crashes, partitions and disk faults
+    (500001, 500024),  # the same with a periodic database
     (1000001, 1000040),  # messages, keyspace events and tracking
     (2000001, 2000012),  # eviction
     (3000001, 3000024),  # nodes join and leave
@@ -25,11 +26,13 @@ SEED_FAMILIES = [
     (7000015, 7000015),  # and nodes without a replica delegate reads
     (8000001, 8000006),  # a stream captures keys of several shards
     (9000001, 9000004),  # searches are compared with scans
+    (9500001, 9500008),  # power failures beside a periodic database
     *((first, first + 49) for first in range(10000001, 10000301, 50)),  # random combinations of features
 ]
 # CI runs the family that starts with the seed when something at or below one of the paths has changed.
 FAMILY_PATHS = {
     1: ["Sources/CatchUp", "Sources/Consensus", "Sources/Journal", "Sources/Replication"],
+    500001: ["Sources/Journal", "Sources/Replication/Durability"],
     1000001: ["Sources/PubSub"],
     2000001: ["Sources/Keyspace/Eviction", "Sources/Replication/Memory"],
     3000001: ["Sources/ControlPlane", "Sources/Topology"],
@@ -38,6 +41,7 @@ FAMILY_PATHS = {
     7000001: ["Sources/Node/Spread", "Sources/ShardState/Spread"],
     8000001: ["Sources/Node/Capture", "Sources/ShardState/Capture"],
     9000001: ["Sources/Search"],
+    9500001: ["Sources/Consensus", "Sources/Journal", "Sources/Replication/Durability"],
     10000001: ["Sources/Node", "Sources/PubSub", "Sources/Replication", "Sources/ShardState"],
 }
 CALIBRATION_SEEDS = "295..304"

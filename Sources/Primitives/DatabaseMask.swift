@@ -1,10 +1,8 @@
-import Primitives
-
 /// A set of databases. In the log it is a `UInt32` with a bit for each raw value, or no bytes when it is empty.
-package struct DatabaseMask: Sendable {
-    private var bits: UInt32 = 0
+package struct DatabaseMask: Equatable, Sendable {
+    package private(set) var bits: UInt32 = 0
 
-    package init() {}
+    package init(bits: UInt32 = 0) { self.bits = bits }
 
     package init?(decoding bytes: Span<UInt8>) {
         if bytes.isEmpty { return }
@@ -23,4 +21,8 @@ package struct DatabaseMask: Sendable {
     package func contains(_ database: DatabaseID) -> Bool { bits >> database.rawValue & 1 != 0 }
 
     package mutating func insert(_ database: DatabaseID) { bits |= 1 << database.rawValue }
+
+    package mutating func remove(_ database: DatabaseID) { bits &= ~(1 << database.rawValue) }
+
+    package mutating func formIntersection(_ other: DatabaseMask) { bits &= other.bits }
 }

@@ -1,0 +1,77 @@
+import Commands
+import Primitives
+import Sessions
+import ShardState
+import Topology
+
+/// Holds the reply to `CONFIG SET durability-databases` until every shard has logged the change. That entry is synced, so all
+/// earlier writes to a database that has become `sync` are durable, and no leader with older metadata treats it as periodic.
+///
+/// Invariant: a wait has at most one unanswered request for each shard.
+struct DurabilityBarrier {
+    private struct Wait {
+        let ticket: ReplyTicket
+        let startedAt: Instant
+        /// By shard: `false` while it is being asked, `true` once it has confirmed.
+        var asked = SortedMap<GroupID, Bool>()
+    }
+
+    private static let timeoutMilliseconds = 5000
+
+    private var courier = ShardCourier<(wait: UInt64, group: GroupID)>()
+    private var waits = SortedMap<UInt64, Wait>()
+
+    var isIdle: Bool { waits.isEmpty }
+
+    func owns(_ carrier: SessionIndex) -> Bool { courier.owns(carrier) }
+
+    mutating func begin(_ number: UInt64, for ticket: ReplyTicket, now: Instant) {
+        assert(waits[number] == nil, "change \(number) waits twice")
+        waits[number] = Wait(ticket: ticket, startedAt: now)
+    }
+
+    /// Asks the shards that haven't confirmed the change, and answers the clients whose wait is over.
+    mutating func advance(now: Instant, _ services: inout LoopServices) -> CourierWork {
+        for (number, wait) in waits {
+            let missing = services.cluster.metadata.shards.keys.filter { wait.asked[$0] != true }
+            guard let first = missing.first else {
+                waits[number] = nil
+                let reply = services.connections.beginReply(wait.ticket)
+                services.connections.writer.ok()
+                services.endReply(reply)
+                continue
+            }
+            guard now.milliseconds(since: wait.startedAt) < Self.timeoutMilliseconds else {
+                waits[number] = nil
+                services.fail(
+                    wait.ticket,
+                    "UNCERTAIN \(DurabilityRules.parameterName) is set, but shard \(first) has not confirmed it. "
+                        + "It will adopt the change once it is available")
+                continue
+            }
+            for group in missing where wait.asked[group] == nil {
+                guard let slot = services.cluster.metadata.slots(of: group).first?.lowerBound else {
+                    waits[number]?.asked[group] = true
+                    continue
+                }
+                waits[number]?.asked[group] = false
+                courier.send(
+                    [DurabilityRequest.words],
+                    to: KeyLocation(slot: SlotID(slot), database: .sharded),
+                    (number, group), &services)
+            }
+        }
+        return courier.takeWork()
+    }
+
+    mutating func receiveReplies(of carrier: SessionIndex, _ services: inout LoopServices)
+        -> CourierWork
+    {
+        if let (call, answers) = courier.takeAnswers(of: carrier, &services) {
+            // A later change replaces the awaited one.
+            let isAdopted = answers.first?.bytes == services.cluster.periodicDatabases.encode()
+            waits[call.wait]?.asked[call.group] = isAdopted ? true : nil
+        }
+        return courier.takeWork()
+    }
+}
