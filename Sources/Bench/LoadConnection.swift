@@ -150,9 +150,11 @@ final class LoadConnection {
     }
 
     private func sendRest() {
-        guard isReady, let socket, sentByteCount < batch.byteCount else { return }
+        let end =
+            answeredCount < batch.count ? batch.firstByteCount ?? batch.byteCount : batch.byteCount
+        guard isReady, let socket, sentByteCount < end else { return }
         let bytes = batch.bytes
-        sentByteCount += socket.send(bytes.span.extracting(sentByteCount..<batch.byteCount))
+        sentByteCount += socket.send(bytes.span.extracting(sentByteCount..<end))
     }
 
     private func receive(_ bytes: Span<UInt8>) {
@@ -168,6 +170,7 @@ final class LoadConnection {
             let used = check(joined.span)
             partial = Array(joined[used...])
         }
+        if unconfirmedCount != nil { sendRest() }
         guard isReady, answeredCount == batch.count, batch.count > 0, unconfirmedCount == nil else {
             return
         }

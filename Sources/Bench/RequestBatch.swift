@@ -11,6 +11,8 @@ struct RequestBatch {
     let capacity: Int
     /// Whether ``Workload/confirmation`` follows them; such a batch is always full.
     let isConfirmed: Bool
+    /// How many bytes are sent before the requests are answered; `nil` for all.
+    let firstByteCount: Int?
 
     init(_ workload: Workload, capacity: Int, values: ValuePool) {
         self.capacity = capacity
@@ -21,6 +23,7 @@ struct RequestBatch {
         template = KeyTemplate(requests, values: values)
         keys = [UInt32](repeating: 0, count: capacity)
         for _ in 0..<capacity { bytes += requests }
+        firstByteCount = workload == .setThenWaitAOF ? bytes.count : nil
         isConfirmed = workload.confirmation != nil
         if let words = workload.confirmation {
             bytes.append(request: words.map { [UInt8]($0.utf8) })

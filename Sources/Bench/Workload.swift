@@ -4,6 +4,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     case set
     /// `SET`s, and `WAITAOF 1 1 0` behind each pipeline: for a Redis or Valkey with a replica.
     case setWaitAOF = "set-waitaof"
+    /// The same, but `WAITAOF` waits for the pipeline's replies.
+    case setThenWaitAOF = "set-then-waitaof"
     case get
     case incr
     case hset
@@ -55,7 +57,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     /// Which keys it works on. Each type has its own, so that one server can serve all loads.
     var keyPrefix: String {
         switch self {
-        case .ping, .set, .setWaitAOF, .get: "key:"
+        case .ping, .set, .setWaitAOF, .setThenWaitAOF, .get: "key:"
         case .incr: "ctr:"
         case .hset, .hget: "hsh:"
         case .hgetall, .hset10: "ten:"
@@ -82,7 +84,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .rpop, .lrange: .list100
         case .sadd, .sismember: .set100
         case .zadd, .zrange, .zrangebyscore: .zset100
-        case .ping, .set, .setWaitAOF, .incr, .hset, .hset10, .xadd, .xadd100, .multi, .lock, .rate,
+        case .ping, .set, .setWaitAOF, .setThenWaitAOF, .incr, .hset, .hset10, .xadd, .xadd100,
+            .multi, .lock, .rate,
             .scripts,
             .lpush, .list100, .set100, .zset100:
             nil
@@ -95,7 +98,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         let value = KeyTemplate.value(byteCount: valueByteCount)
         return switch self {
         case .ping: [["PING"]]
-        case .set, .setWaitAOF: [["SET", key, value]]
+        case .set, .setWaitAOF, .setThenWaitAOF: [["SET", key, value]]
         case .get: [["GET", key]]
         case .incr: [["INCR", key]]
         case .hset: [["HSET", key, "field", value]]
@@ -148,7 +151,9 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     }
 
     /// What follows each pipeline. Its requests count when that is answered.
-    var confirmation: [String]? { self == .setWaitAOF ? ["WAITAOF", "1", "1", "0"] : nil }
+    var confirmation: [String]? {
+        self == .setWaitAOF || self == .setThenWaitAOF ? ["WAITAOF", "1", "1", "0"] : nil
+    }
 
     private static let members = (100..<200).map { "member:\($0)" }
 
@@ -166,7 +171,7 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         let value = KeyTemplate.value(byteCount: valueByteCount)
         return switch self {
         case .ping: "+PONG\r\n"
-        case .set, .setWaitAOF: "+OK\r\n"
+        case .set, .setWaitAOF, .setThenWaitAOF: "+OK\r\n"
         case .get, .hget: Self.bulk(value)
         case .hgetall: "*20\r\n" + Self.fields(value).map(Self.bulk).joined()
         case .incr, .hset, .hset10, .lpush: ":"
@@ -213,7 +218,8 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
         case .rate: .numbers(3)
         case .windowScript: .number(1...Int.max)
         case .lockScript: .number(0...1)
-        case .ping, .set, .setWaitAOF, .get, .hget, .hgetall, .xrange, .xreadgroup, .xadd100,
+        case .ping, .set, .setWaitAOF, .setThenWaitAOF, .get, .hget, .hgetall, .xrange, .xreadgroup,
+            .xadd100,
             .multi,
             .slidingScript, .loopScript, .scripts, .rpop, .lrange, .sadd, .sismember, .zadd,
             .zrange,

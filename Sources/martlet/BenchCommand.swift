@@ -61,7 +61,8 @@ struct BenchCommand: ParsableCommand {
                 entries), xreadgroup (10, with XACK), xadd100 (a stream of 100), multi (four SETs), \
                 lpush; on values of 100 elements rpop (with LPUSH), lrange, sadd (with SREM), \
                 sismember, zadd (with ZREM), zrange or zrangebyscore (10). For a Redis or Valkey with a \
-                replica, set-waitaof (WAITAOF 1 1 0 behind each pipeline). lock (LOCK.ACQUIRE and \
+                replica, set-waitaof (WAITAOF 1 1 0 behind each pipeline) or set-then-waitaof (after its \
+                replies). lock (LOCK.ACQUIRE and \
                 LOCK.RELEASE) and rate (RATE.LIMIT); the same by scripts are lock-script, window-script and \
                 sliding-script; loop-script (100 SETs). To prepare others: scripts (loads them), list100, \
                 set100, zset100 (write 100 elements).

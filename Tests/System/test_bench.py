@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
 """`martlet bench` itself: it measures any server, checks every reply, and follows leaders that move."""
+import concurrent.futures
 import contextlib
 import json
+import re
+import socket
 import socketserver
 import subprocess
 import threading
@@ -205,6 +208,21 @@ def confirmed(nodes, port, pid):
     with Primary(b"*2\r\n:1\r\n:0\r\n") as server:
         assert "answers WAITAOF with" in bench("--port", server.port, *words, status=70).stderr
         server.shutdown()
+
+
+@suite.test
+def confirmed_after_replies(nodes, port, pid):
+    """set-then-waitaof sends WAITAOF only when the pipeline is answered"""
+    sets = [b"SET"] * 3
+    with socket.create_server(("127.0.0.1", 0)) as listener, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        words = ["--command", "set-then-waitaof", "--pipeline", 3, "--clients", 1, "--requests", 3, "--warmup", 0, "--rounds", 1]
+        run = pool.submit(report, "--servers", f"127.0.0.1:{listener.getsockname()[1]}", *words)
+        with listener.accept()[0] as connection:
+            assert re.findall(rb"SET|WAITAOF", connection.recv(65536)) == sets
+            connection.sendall(b"+OK\r\n" * 3)
+            assert re.findall(rb"SET|WAITAOF", connection.recv(65536)) == [b"WAITAOF"]
+            connection.sendall(b"*2\r\n:1\r\n:2\r\n")
+            assert run.result()["median"]["requests"] == 3
 
 
 @suite.test

@@ -42,6 +42,13 @@ def test_loss_to_the_faster_peer_is_marked() -> None:
     assert "500 (Martlet fell behind)" in standalone_port.cells(result)
 
 
+def test_rounds_on_both_sides_of_the_peer_are_a_tie() -> None:
+    options = Options(quick=False, rounds=3, seconds=1, failovers=0, only=())
+    result = standalone_port.compare(standalone_port.CASES[0], side([900, 950, 1100], 3, 2000), {"peer": side([1000] * 3, 4, 1000)}, options)
+    assert standalone_port.cells(result)[3] == "**0.95** tie"
+    assert page.is_tie(result)
+
+
 def test_page_lists_exactly_the_losses_worst_first() -> None:
     ratios = {"periodic-hset-16": 0.9, "sync-set-1": 1.1, "publish-1": 0.6, "memory": 1.25, "restart": 0.5}
     lines = page.losses([{"row": row, "ratio": ratio} for row, ratio in ratios.items()])

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from . import method_page, network_report, report
 from .formatting import pair, ratio, section, table
-from .jobs import applications, cpu_cost, failover, hung_leader, keys_at_rest, queues, read_scaling, standalone_port
+from .jobs import applications, cloud, cpu_cost, failover, hung_leader, keys_at_rest, queues, read_scaling, standalone_port
 from .load_generator import CLIENTS, KEYS, VALUE_BYTES
 from .rounds import Result
 
@@ -46,14 +46,12 @@ AT_REST = {keys_at_rest.MEMORY: Workload("Keys per byte of RSS", "Each key has [
            keys_at_rest.RESTART: Workload("Restart speed", "The node replays its WAL.")}
 CPU_COSTS = {row: Workload(f"{case.label}, by CPU time", KERNEL * (case.pipeline == 1)) for row, case in cpu_cost.CASES.items()}
 SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS)
-ROWS = (*applications.ROWS, *standalone_port.ROWS, *cpu_cost.ROWS, *WORKLOADS, *SECTIONS)
+ROWS = (*cloud.ROWS, *applications.ROWS, *standalone_port.ROWS, *cpu_cost.ROWS, *WORKLOADS, *SECTIONS)
 HEADLINES = {
     "spread-set-16": "Durable `SET` on 3 nodes, pipeline of 16", "spread-set-1": "Durable `SET` on 3 nodes", "etcd-set": "Durable `SET` on 3 nodes",
     "follower-get-16": "`GET` on a follower, pipeline of 16", "follower-get-1": "`GET` on a follower",
     "cpu-get-16": "`GET` on 1 node, pipeline of 16, by CPU time", "cpu-set-16": "`SET` on 1 node, fsync every second, pipeline of 16, by CPU time"}
 SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
-
-WAITAOF_STALL = "Valkey can stall for up to a second on a `WAITAOF` that is pipelined behind its writes, as it is here. That may favor Martlet."
 
 HOW_TO_MEASURE = """\
 To load your own cluster, use either command. **Both write keys.**
@@ -69,7 +67,7 @@ def setup(document: Result) -> list[str]:
     return section("Hardware and method", (
         f"Martlet `{facts['commit']}` ran on {facts['cores']} cores of {facts['cpu']} with {facts['memory_gib']} GiB, {facts['system']}, "
         f"Linux {facts['kernel']} and {facts['file_system']}, on {facts['date']}{report.stolen(facts)}. "
-        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent.\n\n"
+        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent unless it is emulated.\n\n"
         f"Figures are medians of {document['rounds']} rounds of about {document['seconds']:g} s, which alternate between Martlet and its peer. "
         "Repeated runs differ by about a tenth. **A pair of figures is always Martlet/peer**, and a ratio above 1 favors Martlet. "
         f"Values have {VALUE_BYTES} bytes, in {KEYS:,} random keys. `sync` and `periodic` are the [durability modes](guarantees.md#durability). "
@@ -80,7 +78,7 @@ def standalone(results: Sequence[Result]) -> list[str]:
     return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
             *standalone_port.comparison(results), "",
             f"The [method]({method_page.PATH}#standalone-port) defines the columns and peers. `WAITAOF` matches Martlet's durability. "
-            f"{WAITAOF_STALL} A lock takes etcd two round trips and Martlet one, which favors Martlet."]
+            "Valkey can stall if it is pipelined, so the faster of the two ways is shown. A lock takes etcd two round trips and Martlet one, which favors Martlet."]
 
 
 def workloads(results: Sequence[Result]) -> list[str]:
@@ -114,6 +112,8 @@ def markdown(document: Result) -> str:
     if missing := [f"`{row}`" for row in ROWS if row not in results]:
         lines += ["", f"**Not measured:** {', '.join(missing)}."]
     lines += setup(document)
+    if emulated := report.results_of(document, cloud.ROWS):
+        lines += cloud.markdown(emulated)
     if felt := report.results_of(document, applications.ROWS):
         lines += applications.summary(felt, f"{method_page.PATH}#applications")
     if leading:
@@ -135,15 +135,20 @@ def spread(result: Result) -> str:
     return cpu_cost.spread(result) if result["row"] in cpu_cost.ROWS else "{:.2f}–{:.2f}".format(*standalone_port.spread(result))
 
 
+def is_tie(result: Result) -> bool:
+    low, high = map(float, spread(result).split("–"))
+    return low < 1 < high
+
+
 def with_summary(readme: str, document: Result) -> str:
     """Replaces the text between the README's markers."""
     results = {result["row"]: result for result in document["results"]}
     felt = report.results_of(document, applications.ROWS)
     headlines = [(label, results[row]) for row, label in HEADLINES.items() if row in results]
-    lines = [*(applications.comparison(felt) if felt else []), *table(["48 clients", "Peer", "Speed", "Range of rounds"], 2, [
-        (label, result["peer"], f"{result['ratio']:.2f} ×", spread(result)) for label, result in headlines]), ""]
-    if any("WAITAOF" in result["peer"] for _, result in headlines):
-        lines += [WAITAOF_STALL, ""]
+    emulated = report.results_of(document, cloud.ROWS)
+    lines = [*(cloud.summary(emulated) if emulated else []), *(applications.comparison(felt) if felt else []),
+             *table(["48 clients", "Peer", "Speed", "Range of rounds"], 2, [
+                 (label, result["peer"], f"{result['ratio']:.2f} ×" + " (tie)" * is_tie(result), spread(result)) for label, result in headlines]), ""]
     lines.append(f"The figures are from commit `{document['machine']['commit']}`. All servers and clients share {document['machine']['cores']} cores and one disk. "
                  "The floor is the least time that three synced logs take there. The rows by CPU time come from `redis-benchmark`.")
     if durable := results.get("sync-set-1"):

@@ -24,6 +24,8 @@ PYTHON = harness.ROOT / ".build-venv/bin/python"
 WRITE, POLL = "one-write", "empty-poll"
 POLL_SCRIPT = "local job = redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) if job then return redis.call('HGETALL', job) end"
 ROLES = ("leader", "follower")
+# The side with the leader of a second cluster, whose database 0 is periodic.
+PERIODIC = "periodic"
 TIMEOUT_SECONDS = 120
 
 
@@ -109,12 +111,23 @@ def sides_of(row: str, ports: dict[str, int], options: Options, stack: contextli
     return {side: job_queue(row, side, port, scaled(LIBRARIES[row].job_count), stack) for side, port in ports.items()}
 
 
+def periodic_leader(cluster: harness.LocalCluster) -> int:
+    """Makes database 0 periodic, and returns the standalone port of its leader."""
+    cluster.wait_balanced()
+    port: int = next(node["plain_port"] for node in cluster.nodes if not is_follower(node["plain_port"]))
+    with harness.RawClient("127.0.0.1", port) as client:
+        assert client.run("CONFIG", "SET", "durability-databases", "0:periodic") == b"+OK\r\n"
+    return port
+
+
 def run(options: Options) -> Iterator[Result]:
     redis = peers.newest("Redis", "redis-server")
     assert redis
-    with harness.cluster(3, options.node_settings) as cluster, harness.redis_server(*peers.ALWAYS, program=redis.path) as (redis_port, _):
+    with (harness.cluster(3, options.node_settings) as cluster, harness.cluster(3, options.node_settings) as mixed,
+          harness.redis_server(*peers.ALWAYS, program=redis.path) as (redis_port, _)):
         cluster.wait_balanced()
         ports = {"redis": redis_port} | {ROLES[is_follower(node["plain_port"])]: node["plain_port"] for node in cluster.nodes}
+        ports[PERIODIC] = periodic_leader(mixed)
         for row in filter(options.selects, ROWS):
             progress(f"== {row}: beside {redis} with appendfsync always")
             with contextlib.ExitStack() as stack:
@@ -123,7 +136,7 @@ def run(options: Options) -> Iterator[Result]:
                 for number in range(options.rounds):
                     for side in alternating(sides, number):
                         rounds[side].append(sides[side]())
-            if is_follower(ports["leader"]):
+            if is_follower(ports["leader"]) or is_follower(ports[PERIODIC]):
                 raise SystemExit(f"{row}: the leader changed during the measurement; run it again")
             yield {"row": row, "peer": str(redis), "rounds": rounds}
 
@@ -131,17 +144,18 @@ def run(options: Options) -> Iterator[Result]:
 def cells(result: Result) -> list[str]:
     """The workload, Redis's figure, and Martlet's with their speeds relative to it."""
     row, found = result["row"], {side: statistics.median(rounds) for side, rounds in result["rounds"].items()}
+    roles = (*ROLES, PERIODIC)
     if row in LIBRARIES:
-        label, speeds = f"{LIBRARIES[row].label}, jobs/s", [found[role] / found["redis"] for role in ROLES]
+        label, speeds = f"{LIBRARIES[row].label}, jobs/s", [found[role] / found["redis"] for role in roles]
     else:
         label = "A script that finds its queue empty, µs" if row == POLL else f"`SET`, µs; the floor is {found['floor']:,.0f}"
-        speeds = [found["redis"] / found[role] for role in ROLES]
-    return [label, f"{found['redis']:,.0f}", *(f"{found[role]:,.0f} (**{speed:.2f} ×**)" for role, speed in zip(ROLES, speeds, strict=True))]
+        speeds = [found["redis"] / found[role] for role in roles]
+    return [label, f"{found['redis']:,.0f}", *(f"{found[role]:,.0f} (**{speed:.2f} ×**)" for role, speed in zip(roles, speeds, strict=True))]
 
 
 def comparison(results: Sequence[Result]) -> list[str]:
-    return table(["One command at a time", f"One {results[0]['peer']}, `appendfsync always`", "3 nodes, on the leader", "On a follower"], 1,
-                 [cells(result) for result in results])
+    return table(["One command at a time", f"One {results[0]['peer']}, `appendfsync always`", "3 nodes, on the leader", "On a follower",
+                  "Periodic database, on the leader"], 1, [cells(result) for result in results])
 
 
 def replicated_text(results: Sequence[Result]) -> str:

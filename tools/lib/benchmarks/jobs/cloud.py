@@ -106,8 +106,12 @@ def martlet(options: Options) -> Result:
         with hosts.connect(HOST) as client:
             hosts.expect_ok(client, "CONFIG", "SET", "cluster-leader-affinity", "no")
         databases = {leader == HOST: database for database, leader in martlet_nodes.database_leaders().items()}
-        return {"cases": [measure(f"Martlet, on {role}", functools.partial(set_client, PLAIN_PORT, databases[is_leader]), options)
-                          for role, is_leader in (("the leader", True), ("a follower", False))]}
+        cases = [measure(f"Martlet, on {role}", functools.partial(set_client, PLAIN_PORT, databases[is_leader]), options)
+                 for role, is_leader in (("the leader", True), ("a follower", False))]
+        with hosts.connect(HOST) as client:
+            hosts.expect_ok(client, "CONFIG", "SET", "durability-databases", f"{databases[True]}:periodic")
+        cases.append(measure("Martlet, periodic database, on the leader", functools.partial(set_client, PLAIN_PORT, databases[True]), options))
+        return {"cases": cases}
 
 
 def redis(persistence: tuple[str, ...], options: Options) -> Result:
@@ -159,10 +163,19 @@ def cells(case: Result) -> list[str]:
     return [case["name"], *(text for one in found for text in (f"{one['ms']:.2f}", f"{one['throughput']:,.0f}"))]
 
 
-def markdown(results: list[Result]) -> list[str]:
+def comparison(results: list[Result], title: str = "System") -> list[str]:
     heads = [f"{count} client{'s' * (count > 1)}: {unit}" for count in CLIENT_COUNTS for unit in ("median ms", "writes/s")]
+    return table([title, *heads], 1, [cells(case) for result in results for case in result["cases"]])
+
+
+def summary(results: list[Result]) -> list[str]:
+    """For the README."""
+    return ["", f"In an **emulated** cloud, where an fsync takes {FSYNC_MS:g} ms and a round trip between three nodes {ROUND_TRIP_MS:g} ms:",
+            *comparison(results, "One write at a time"), "", "On loopback and a local disk, relative to the peer:"]
+
+
+def markdown(results: list[Result]) -> list[str]:
     return [*section("Emulated cloud", (
         f"Data is in memory, each fsync is delayed by {FSYNC_MS:g} ms, and each round trip between nodes by {ROUND_TRIP_MS:g} ms. The emulation adds "
         "its own overhead to both. Clients share a server's host, and write one key at a time. The systems run one after the other, "
-        "and all but Redis have three nodes.")),
-        *table(["System", *heads], 1, [cells(case) for result in results for case in result["cases"]])]
+        "and all but Redis have three nodes.")), *comparison(results)]

@@ -88,7 +88,8 @@ def start_peers(setup: Setup, options: Options, stack: contextlib.ExitStack) -> 
     redis, valkey = peers.newest("Redis", "redis-server"), peers.newest("Valkey", valkey_servers.PROGRAM)
     if setup is Setup.REPLICATED and valkey:
         port, pids = stack.enter_context(valkey_servers.running(peers.ALWAYS, 2, valkey.path))
-        return {f"{valkey}, 2 replicas, WAITAOF": resp_side([port], pids, options, "set-waitaof")}
+        return {f"{valkey}, 2 replicas, WAITAOF {way}": resp_side([port], pids, options, command)
+                for way, command in (("pipelined", "set-waitaof"), ("after the replies", "set-then-waitaof"))}
     persistence, suffix = (peers.ALWAYS, ", appendfsync always, no replicas") if setup is Setup.REPLICATED else (peers.EVERYSEC, "")
     sides = {}
     for peer in filter(None, (redis, valkey)):
@@ -177,8 +178,10 @@ def cost(result: Result, key: str, factor: float = 1) -> str:
 def cells(result: Result) -> list[str]:
     fixed = result["fixed_rate"]
     behind = [name for name in ("Martlet", "peer") if fixed[f"{name.lower()}_median"]["throughput"] < 0.95 * fixed["rate"]]
-    return [result["workload"], result["peer"], pair(result, "throughput", ",.0f"), ratio(result) + " **slower**" * (result["ratio"] < 1),
-            "{:.2f}–{:.2f}".format(*spread(result)), cost(result, "busiest_server_cpu_s_per_million"),
+    low, high = spread(result)
+    verdict = " tie" if low < 1 < high else " **slower**" * (result["ratio"] < 1)
+    return [result["workload"], result["peer"], pair(result, "throughput", ",.0f"), ratio(result) + verdict,
+            f"{low:.2f}–{high:.2f}", cost(result, "busiest_server_cpu_s_per_million"),
             f"{fixed['rate']:,}" + f" ({' and '.join(behind)} fell behind)" * bool(behind), cost(fixed, "p99_us", 0.001)]
 
 
@@ -211,16 +214,18 @@ def comparison(results: Sequence[Result]) -> list[str]:
 
 
 def legend(results: Sequence[Result]) -> list[str]:
-    lines = ["- **Spread** is the lowest and highest ratio of a round. Client-bound means that the load generator used over 90 % of a core.",
+    lines = ["- **Spread** is the lowest and highest ratio of a round; if it includes 1, the row is a tie. Client-bound means that the load generator used over 90 % of a core.",
              "- **CPU** is the busiest node's time per request at peak throughput, without child processes. It limits throughput when each "
              "node has a core of its own.",
              "- **p99** comes from separate rounds at a fixed rate, half of the slower side's peak. Latency counts from each request's "
              "scheduled send time, so it includes queueing behind a stall, and the delay of the generator's 1 ms timer."]
-    rivals = sorted({name for result in results if result["slower_peers"] for name in (result["peer"], *result["slower_peers"])})
+    rivals = sorted({name for result in results if result["slower_peers"] and "WAITAOF" not in result["peer"]
+                     for name in (result["peer"], *result["slower_peers"])})
     lines.append("- **Peers** listed by version alone are one server with `appendfsync everysec`"
                  + f": the faster of {' and '.join(rivals)} in that row" * bool(rivals) + ".")
     if any("WAITAOF" in result["peer"] for result in results):
-        lines.append("- **WAITAOF** means `appendfsync always`, all clients on the primary, and `WAITAOF 1 1 0` after each pipeline. "
+        lines.append("- **WAITAOF** means `appendfsync always`, all clients on the primary, and `WAITAOF 1 1 0` after each pipeline, "
+                     "sent with it or after its replies, whichever is faster. "
                      "As in Martlet, a write then counts once two nodes have synced it.")
     if on_etcd := [result for result in results if result["peer"].startswith("etcd")]:
         lines.append(f"- {etcd_method(on_etcd)}")
