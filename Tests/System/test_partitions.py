@@ -300,6 +300,15 @@ def lose_power():
     return outcome
 
 
+def lose_power_beside_periodic_databases():
+    """The verdict on the `sync` databases of the first run in which periodic ones lose a write, or in which anything is wrong."""
+    for seed in range(1, 6):
+        outcome = world.run(3, 5, seed, "martlet", "mixed", ["power-cut"], KINDS, tell=lambda line: None, lengths=(0.5, 0.5), pauses=(1, 2))[1]
+        if outcome["violations"] or outcome["periodic_losses"]:
+            break
+    return outcome
+
+
 def move_copies():
     """Which nodes have left a cluster and joined again while others were killed and cut off, and the verdict."""
     # A slow machine may finish no removal in a short run. A run that shows anything wrong is never repeated.
@@ -336,6 +345,7 @@ def main():
         # Each in a network of its own, which a process moves into.
         with concurrent.futures.ProcessPoolExecutor(1) as other, concurrent.futures.ProcessPoolExecutor(1) as third:
             powerless = other.submit(lose_power)
+            mixed = other.submit(lose_power_beside_periodic_databases)
             moved = third.submit(move_copies)
             outcome = live()
 
@@ -354,6 +364,11 @@ def main():
         def periodic():
             """with durability = "periodic", a power cut of all nodes loses confirmed writes, and the verdict shows it"""
             assert powerless.result()["violations"], powerless.result()
+
+        @whole.test
+        def periodic_databases():
+            """a power cut of all nodes loses writes of periodic databases, and none of the others"""
+            assert mixed.result()["periodic_losses"] and not mixed.result()["violations"], mixed.result()
     whole.check_all()
     whole.end()
 

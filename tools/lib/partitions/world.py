@@ -12,7 +12,7 @@ import containers
 import disks
 import released_programs
 from harness import MARTLET, end_process, folder, wait_until
-from partitions import network, schedule, stale_readers, subscribers, upgrade
+from partitions import network, periodic_writers, schedule, stale_readers, subscribers, upgrade
 from partitions.answers import Answers
 from partitions.corruption import Corruptions
 from partitions.faults import FAULTS
@@ -226,6 +226,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
     if release:
         options["program"] = released_programs.program_of(release)
     corrupts = any(FAULTS[name].corrupts for name in faults)
+    is_mixed = durability == "mixed"
+    durability = "sync" if is_mixed else durability
     with contextlib.nullcontext(keep) if keep else folder() as path, world(path, count, target, durability, **options) as made:
         planned = planned or schedule.plan(seed, seconds, count, faults, **lengths)
         if release:
@@ -234,7 +236,7 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
         if corrupts:
             made.corruptions.prepare()
         workload = Workload(made.target, seed, path, kinds, only_cluster)
-        traffic = readers = None
+        traffic = readers = writers = None
         try:
             workload.wait_busy()
             if made.target.has_plain_port and not only_cluster:
@@ -243,6 +245,9 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
                     readers = stale_readers.StaleReaders(
                         [(host, PLAIN_PORT) for host in made.target.addresses()], functools.partial(network.on_host, network.CLIENTS),
                         bug if bug in stale_readers.BUGS else None)
+            if is_mixed:
+                writers = periodic_writers.PeriodicWriters(
+                    [(host, PLAIN_PORT) for host in made.target.addresses()], functools.partial(network.on_host, network.CLIENTS))
             made.start = time.monotonic()
             made.play(planned, seconds, workload, tell)
             made.heal()
@@ -264,7 +269,11 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             if readers:
                 wrong += readers.finish()
                 tell(f"{readers.read_count} reads allowed staleness, and {readers.stale_count} of them were stale")
+            if writers:
+                wrong += writers.finish()
+                tell(f"periodic databases acknowledged {writers.write_count} writes, and lost {writers.loss_count}")
             outcome = workload.settle(seconds)
+            outcome["periodic_losses"] = writers.loss_count if writers else 0
             outcome["violations"] += [{"text": text, "history": []} for text in wrong]
             outcome["deliveries"] = sum(len(each.texts) for each in traffic.subscriptions) if traffic else 0
             made.revive()   # notes who has ended meanwhile
@@ -273,6 +282,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
         finally:
             if readers:
                 readers.finish()
+            if writers:
+                writers.finish()
             if traffic:
                 traffic.close()
             end_process(workload.process)
