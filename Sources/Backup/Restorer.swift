@@ -4,6 +4,7 @@ import Glibc
 import Keyspace
 import Primitives
 import RESP
+import ShardState
 import Topology
 
 /// Restores a backup: writes every key to a cluster, as clients write.
@@ -122,12 +123,6 @@ package enum Restorer {
         if !options.isSharded {
             refused += try restoreSpreadRules(prefixes, caller, hadKeys: hadKeys)
         }
-        // With them, the cluster may refuse or evict what is restored: the backup may have been taken while memory was full.
-        // The restored keys are also synced before any database becomes periodic.
-        let isLate = { (name: String) in
-            name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
-                || name == DurabilityRules.parameterName
-        }
         refused += try setParameters(checked.header.parameters, caller) {
             !isLate($0) && $0 != ParameterTable.staleUsers.name
         }
@@ -181,6 +176,12 @@ package enum Restorer {
             unchangedKeyCount: skipped.unchangedCount, expiredKeyCount: skipped.expiredCount,
             keptKeys: kept,
             skippedLockCount: dropsTokens ? checked.lockCount : 0)
+    }
+
+    /// Whether the parameter is set after the keys, because the cluster could otherwise refuse or evict them, or not sync them.
+    private static func isLate(_ name: String) -> Bool {
+        name.hasPrefix("maxmemory") || name == ParameterTable.minReplicasKey
+            || name == DurabilityRules.parameterName
     }
 
     /// Verifies the whole file, and applies the options to its summary. Also returns the parameters that they exclude.
@@ -328,8 +329,10 @@ package enum Restorer {
         _ caller: ClusterCaller, against backup: BackupSummary, existing: ExistingKeys
     ) throws(BackupFailure) -> (hasKeys: Bool, time: Int64) {
         var (keyCount, earliest) = try caller.totals()
-        let latest = backup.shards.map(\.time).max() ?? 0
-        if earliest < latest, latest - earliest <= clockWaitMilliseconds {
+        let mayLead = backup.header.parameters.value(named: DurabilityRules.parameterName) != nil
+        let lead = mayLead ? ShardDurability.tokenLeadMilliseconds : 0
+        let latest = (backup.shards.map(\.time).max() ?? 0) + lead
+        if earliest < latest, latest - earliest <= clockWaitMilliseconds + lead {
             ClusterCaller.sleep(.milliseconds(latest - earliest + 100))
             (keyCount, earliest) = try caller.totals()
         }

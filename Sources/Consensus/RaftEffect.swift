@@ -33,7 +33,7 @@ package enum RaftEffect: Equatable, Sendable {
     case contradicted(by: Member, String)
     /// The leader's log has another entry where one is committed here. A majority of the voters must have lost what it had
     /// acknowledged; this replica can't go on from its own history.
-    case overruled(by: Member, String)
+    case overruled(by: Member, at: LogIndex, String)
     /// The configuration in force, which is the latest in the log, committed or not.
     case configurationChanged(Configuration)
     /// The replica has stopped its heartbeats or its election timer. The peers are its followers, or its leader.

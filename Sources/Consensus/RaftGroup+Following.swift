@@ -164,7 +164,7 @@ extension RaftGroup {
 
     func overruled(at index: LogIndex, by leader: Member) -> RaftEffect {
         .overruled(
-            by: leader,
+            by: leader, at: index,
             "group \(group), replica \(replica): committed entry \(index) is another one at \(leader)"
         )
     }

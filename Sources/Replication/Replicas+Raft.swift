@@ -521,15 +521,17 @@ extension Replicas {
             beginLogReads(using: &services)
         case .contradicted(let sender, let text):
             services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
-        case .overruled(let sender, let text):
-            // Unless a power failure can explain it, one of the two runs on an old copy of its data.
-            guard
-                services.settings.durability == .periodic
-                    || services.cluster.hasHadPeriodicDatabases && group != .metadata
-                        && shards[index].entry(at: shards[index].raft.commitIndex)?.isPeriodic
-                            != false
-            else {
-                return services.outbox.post(.contradiction(sender.node, text), to: .controlPlane)
+        case .overruled(let sender, let first, let text):
+            if services.settings.durability == .sync {
+                // The leader repeats its message.
+                guard let mayBeLost = shards[index].hasOnlyPeriodicEntries(from: first) else {
+                    return
+                }
+                // Unless a power failure can explain it, one of the two runs on an old copy of its data.
+                guard mayBeLost else {
+                    return services.outbox.post(
+                        .contradiction(sender.node, text), to: .controlPlane)
+                }
             }
             quarantine(
                 group, reason: "\(text): a majority lost it in a power cut", now: now,

@@ -144,8 +144,7 @@ extension Replicas {
         if let error = services.sizeError(request, row: row) {
             return services.refuse(requester, error)
         }
-        let group = shards[shard].group
-        let view = shards[shard].view
+        let (group, view) = (shards[shard].group, shards[shard].view)
         if view.isPaused || shards[shard].offload != nil { return nil }
         if view.holdsWrites {
             if shards[shard].holdsWrites { return .wait(.backlog(group)) }

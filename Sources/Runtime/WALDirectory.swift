@@ -42,6 +42,8 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
     private let writeRefusal = Atomic<Int32>(0)
     /// The latest last.
     private var open: [OpenSegment] = []
+    /// Only for ``sync(segment:)``, whose calls don't overlap.
+    private var lastSynced: OpenSegment?
     /// The segment that is being made, or was last.
     private var maker: SegmentMaker?
     /// The first segment that this process has made or recycled. In older ones, what lies behind a write may be evidence.
@@ -169,13 +171,18 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
     /// - Returns: `nil` when it would have to: then the request is still to be performed.
     package func performAtOnce(_ request: DiskRequest) -> DiskOutcome? { try? attempt(request) }
 
-    /// Syncs a segment while other requests are performed. Its own descriptor sees a writeback error even if another fsync has.
+    /// Syncs a segment while other requests are performed. It has its own descriptor, because each reports a writeback error only once.
     package func sync(segment number: UInt64) -> DiskOutcome {
         do throws(SystemError) {
             try shortage.waiting { () throws(SystemError) in
-                try File(path(of: .segment(number)), O_RDWR).syncData()
+                if lastSynced?.number != number {
+                    lastSynced = nil
+                    lastSynced = try OpenSegment(number: number, path: path(of: .segment(number)))
+                }
+                try lastSynced?.file.syncData()
             }
-            return .done
+            // Another fsync may have got the error before the descriptor was opened.
+            return lock.withLock { failure ?? .done }
         } catch {
             return lock.withLock { fail(error) }
         }

@@ -147,14 +147,16 @@ extension ReplicatedState {
     /// Raises the fencing tokens above those that may be lost before the first entry of a term.
     ///
     /// After a forced recovery they rise to the wall time, because the lost ones can stem from another leader's or another shard's
-    /// clock. Lost periodic entries were stamped within their horizon; a second one covers tokens that ran ahead of the clock.
+    /// clock. Lost periodic entries were stamped within their horizon, and a power failure may have preceded the recovery.
     package func skipLostTokens(before entry: LogEntry) {
         let payload = entry.payload
         guard kind == .shard, featureVersion >= FeatureVersion.risingValues else { return }
         if entry.beginsForcedTerm {
-            lastToken = max(lastToken, payload.span.littleEndian(UInt64.self, at: 0) &* 1000)
+            let lead = durability.epoch == 0 ? 0 : UInt64(ShardDurability.tokenLeadMilliseconds)
+            let time = payload.span.littleEndian(UInt64.self, at: 0) &+ lead
+            lastToken = max(lastToken, time &* 1000)
         } else if entry.followsPowerFailure, fault != .tokensFallWithPeriodicEntries {
-            let lead = UInt64(2 * ShardDurability.horizonMilliseconds) * 1000
+            let lead = UInt64(ShardDurability.horizonMilliseconds) * 1000
             lastToken = max(lastToken, UInt64(max(0, entry.stamp)) &* 1000) &+ lead
         }
     }

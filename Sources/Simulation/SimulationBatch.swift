@@ -32,7 +32,8 @@ package struct SimulationBatch: Sendable {
     private var splits = Family<SplitPath>(representativeCount: 32)
     private var spread = Family<SpreadPath>(representativeCount: 8)
     private var mixed = Family<MixedPath>(representativeCount: 30)
-    private var drillSeedCount = 0
+    /// Drills and seeds with a periodic database, which leave out some kinds of fault.
+    private var specialSeedCount = 0
     /// Histories whose judgement was given up, as seed and number of histories.
     package private(set) var undecided: [(seed: UInt64, count: Int)] = []
     package private(set) var agreementCount = 0
@@ -53,7 +54,11 @@ package struct SimulationBatch: Sendable {
     ///     a run without the bug.
     package mutating func add(_ report: SeedReport, second: SeedReport? = nil) {
         seedCount += 1
-        if SimulationPlan.isDrill(report.seed) { drillSeedCount += 1 }
+        if SimulationPlan.isDrill(report.seed)
+            || SimulationPlan.periodicDatabaseSeeds ~= report.seed
+        {
+            specialSeedCount += 1
+        }
         counts += report.counts
         marks += report.marks
         messages.add(report.messageMarks)
@@ -111,7 +116,7 @@ package struct SimulationBatch: Sendable {
             messages.seedCount, eviction.seedCount, growth.seedCount, splits.seedCount,
             spread.seedCount, mixed.seedCount,
         ]
-        let ordinaryCount = seedCount - drillSeedCount - familyCounts.reduce(0, +)
+        let ordinaryCount = seedCount - specialSeedCount - familyCounts.reduce(0, +)
         guard ordinaryCount >= Self.representativeCount else { return faults }
         faults += marks.all.filter { $0.count == 0 }.map { "no seed reached: \($0.name)" }
         if counts.refused == 0 { faults.append("no operation was refused") }

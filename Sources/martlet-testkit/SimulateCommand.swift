@@ -15,7 +15,7 @@ struct SimulateCommand: ParsableCommand {
             Each seed bootstraps a cluster, injects faults and lets it recover. The first seed and one in \
             eight of the others run twice, and both runs must be equal. The exit status is 0 when nothing was \
             violated; with --bug it is 0 when the planted bug was found, by a seed that is clean without it, \
-            and the batch ends there. Seeds from \(SimulationPlan.firstPeriodicDatabaseSeed) on have one \
+            and the batch ends there. Seeds from \(SimulationPlan.periodicDatabaseSeeds.lowerBound) on have one \
             periodic database. Those from \(SimulationPlan.firstMessageSeed) on are about messages, \
             keyspace events and tracking, those from \(SimulationPlan.firstEvictionSeed) on about eviction, in \
             those from \(SimulationPlan.firstGrowthSeed) on nodes join and leave, from \

@@ -55,6 +55,7 @@ extension ParameterKind {
         case .eventClasses: "letters of `Ag$lshzxeKEtmdn`"
         case .percentiles: "numbers from 0 to 100"
         case .databaseRules: "DATABASE:POLICY or DATABASE:POLICY:QUOTA; repeatable"
+        case .durabilityRules: "DATABASE:periodic or DATABASE:sync; repeatable"
         case .stalenessRules: "pairs of a user and milliseconds"
         case .outputLimits: "a client class, two sizes and seconds; repeatable"
         }

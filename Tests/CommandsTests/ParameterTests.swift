@@ -1,6 +1,7 @@
 import Commands
 import Expectations
 import Foundation
+import Primitives
 import Testing
 
 @Suite("Parameters") struct ParameterTests {
@@ -44,10 +45,11 @@ import Testing
         let growth = sources.appending(path: "Primitives/Settings/GrowthSettings.swift")
         text += try String(contentsOf: growth, encoding: .utf8)
         let quoted = Set(text.utf8.split(separator: UInt8(ascii: "\"")).map { Array($0) })
-        let byConstant = [
-            ParameterTable.redisVersion, ParameterTable.minReplicas, ParameterTable.leaderZones,
-            ParameterTable.staleUsers,
-        ].map(\.name)
+        let byConstant =
+            [
+                ParameterTable.redisVersion, ParameterTable.minReplicas, ParameterTable.leaderZones,
+                ParameterTable.staleUsers,
+            ].map(\.name) + [DurabilityRules.parameterName]
         for parameter in ParameterTable.all
         where parameter.effect == .works && !byConstant.contains(parameter.name) {
             let isRead = quoted.contains(Array(parameter.name.utf8))

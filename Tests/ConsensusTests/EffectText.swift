@@ -24,7 +24,7 @@ extension RaftEffect {
             "\(number) needs entry \(index) for \(member.replica)"
         case .contradicted(let sender, let text):
             "\(number) ignores \(sender.replica): \(text)"
-        case .overruled(let sender, let text):
+        case .overruled(let sender, _, let text):
             "\(number) is overruled by \(sender.replica): \(text)"
         case .configurationChanged(let configuration):
             "\(number) configuration \(configuration.line)"

@@ -315,7 +315,7 @@ struct FuzzCluster {
             case .persistCaughtUp: report.amnesiaEnds += 1
             case .contradicted(let sender, let text):
                 preconditionFailure("\(sender) is said to break a rule: \(text)")
-            case .overruled(let sender, let text):
+            case .overruled(let sender, _, let text):
                 checker.fail("\(sender) has replaced what is committed: \(text)")
             case .persistHardState, .persistEntries, .persistSnapshot, .leaderChanged,
                 .configurationChanged, .fellAsleep, .woke:

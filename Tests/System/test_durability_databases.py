@@ -1,5 +1,8 @@
 """`durability-databases` on three `sync` nodes. The simulator's seeds from 9500001 on cut their power."""
+import contextlib
 import json
+import pathlib
+import shutil
 import subprocess
 
 import pytest
@@ -59,7 +62,7 @@ def test_only_sync_databases_and_waitaof_wait_for_the_disks(tmp_path, monkeypatc
         durable.config_set(PARAMETER, "1:periodic")
 
         def writes_without_fsync():
-            # The first periodic entry waits for an fsync, and so does one in a minute.
+            # The first periodic entry waits for an fsync, and so does one every few seconds.
             cache.set("key", "before")
             assert cache.execute_command("WAITAOF", 1, 2, 0) == [1, 2]
             hangs.touch()
@@ -102,3 +105,84 @@ def test_periodic_writes_survive_a_crash_of_all_processes():
         harness.wait_until(is_serving, 10, "two nodes serve")
         assert {key: clients[number % 10 > 0].get(key) for number, key in enumerate(values)} == values
         assert clients[1].config_get(PARAMETER) == {PARAMETER: "1:periodic"}
+
+
+def test_a_message_waits_for_the_disk_beside_a_periodic_sharded_keyspace(tmp_path, monkeypatch):
+    hangs = tmp_path / "hangs"
+    for name, value in shims.fault("fdatasync", 0, "/data/journal-", hangs).items():
+        monkeypatch.setenv(name, value)
+    with harness.cluster(1, ["cluster.shards=1", "raft.election-timeout=5s"]) as nodes:
+        client = client_of(nodes, 1)
+        client.config_set(PARAMETER, "sharded:periodic 1:periodic")
+        client_of(nodes, 1, db=1).set("key", "value")
+        client.publish("channel", "before")
+        hangs.touch()
+        with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"], timeout=0.3) as publisher, pytest.raises(TimeoutError):
+            publisher.run("PUBLISH", "channel", "unsynced")
+        hangs.unlink()
+
+
+def insist(nodes, number, database, *words):
+    def attempt():
+        try:
+            return [client_of(nodes, number, db=database).execute_command(*words)]
+        except redis.RedisError:
+            return None
+
+    return harness.wait_until(attempt, 15, f"node {number} answers {words[0]}")[0]
+
+
+def data_of(nodes, number):
+    return pathlib.Path(nodes.nodes[number - 1]["dir"]) / "data"
+
+
+@contextlib.contextmanager
+def forgotten_by_node_2(nodes, copy):
+    """Node 3 is down, and node 2 ends with its WAL as it was before the block."""
+    client_of(nodes, 1).config_set(PARAMETER, "1:periodic")
+    nodes.kill(3)
+    insist(nodes, 1, 1, "SET", "key", "before")
+    insist(nodes, 1, 0, "SET", "key", "before")
+    nodes.pause(2)
+    shutil.copytree(data_of(nodes, 2) / "journal-0", copy)
+    nodes.resume(2)
+    yield
+    nodes.kill(2)
+    shutil.rmtree(data_of(nodes, 2) / "journal-0")
+    shutil.copytree(copy, data_of(nodes, 2) / "journal-0")
+
+
+def test_a_replica_keeps_synced_writes_that_its_leader_lacks(tmp_path):
+    with harness.cluster(3, ["cluster.shards=1", "journal.segment-size=4mb"]) as nodes:
+        with forgotten_by_node_2(nodes, tmp_path / "copy"):
+            insist(nodes, 1, 0, "SET", "key", "precious")
+            insist(nodes, 1, 1, "SET", "key", "cached")
+            nodes.pause(1)
+        for number in (2, 3):
+            nodes.restart(number)
+        insist(nodes, 2, 0, "SET", "other", "value")
+        nodes.resume(1)
+        log = data_of(nodes, 1).parent / "node.log"
+        harness.wait_until(lambda: "is another one at" in log.read_text(), 10, "node 1 notices the conflict")
+        assert "a majority lost it in a power cut" not in log.read_text()
+
+
+def test_tokens_rise_through_a_power_failure_and_a_restore(tmp_path):
+    def token(nodes, number, key):
+        return insist(nodes, number, 0, "LOCK.ACQUIRE", key, "owner", "PX", 1)
+
+    with harness.cluster(3, ["cluster.shards=1"]) as nodes, harness.cluster(1, ["cluster.shards=1"]) as target:
+        client_of(nodes, 1).config_set(PARAMETER, "1:periodic")
+        client_of(nodes, 1, db=1).set("key", "value")
+        assert client_of(nodes, 1).execute_command("WAITAOF", 1, 2, 0) == [1, 2]
+        for number in (3, 1, 2):
+            nodes.kill(number)
+        for number in (1, 2):
+            # As after a reboot, the node can't rely on its unsynced writes.
+            (data_of(nodes, number) / "journal-0/suspect").touch()
+            nodes.restart(number)
+        skipped = token(nodes, 1, "first")
+        backup = tmp_path / "backup"
+        for cluster, words in ((nodes, ["backup", "--out", backup]), (target, ["restore", backup])):
+            subprocess.run([harness.MARTLET, *words, "--connect", f"127.0.0.1:{cluster.nodes[0]['cluster_port']}"], check=True)
+        assert token(target, 1, "restored") > skipped

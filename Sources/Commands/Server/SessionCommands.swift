@@ -165,7 +165,7 @@ package enum SessionCommands {
             tips: "request_policy:all_shards response_policy:agg_min", categories: [.connection],
             differs: """
                 Counts the followers that have fsynced the connection's writes (at least written them, \
-                with `durability = \"periodic\"`). The count is a lower bound once it reaches \
+                where they are periodic). The count is a lower bound once it reaches \
                 `numreplicas`. `WAIT n 0` fails with `-UNBLOCKED` if the client's node stops leading the shard.
                 """,
             does: .server(.brief), body: .session(.wait)),
@@ -179,7 +179,7 @@ package enum SessionCommands {
                 The first replica that has fsynced counts as local, on whichever node. The counts \
                 are lower bounds, and cover the acknowledged writes of all shards. A node with \
                 `durability = "sync"` confirms a quorum at once, assuming that the other nodes \
-                share that setting. With `"periodic"`, the command triggers the fsyncs; in a \
+                share that setting. With `"periodic"` or a periodic database, the command triggers the fsyncs; in a \
                 transaction it then returns zeros.
                 """,
             does: .server(.long), body: .session(.waitaof)),

@@ -41,7 +41,9 @@ package enum UserCommands {
                         """),
                 row(
                     "SAVE", "Answers OK: every change is on disk already.",
-                    differs: "Writes no file."),
+                    differs:
+                        "Writes no file. Refused while directives declare users, which a restart would restore."
+                ),
                 row(
                     "SETUSER username [rule [rule ...]]", "Makes or changes a user.",
                     differs: everywhere),

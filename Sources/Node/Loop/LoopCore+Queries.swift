@@ -68,14 +68,11 @@ extension LoopCore {
             replicas.saves.request(second: second, gather: nil)
             result = .done
         case .saveRDB(let mode): return requestRDBSave(mode, number, now: now)
-        case .shutdown(.pauseWrites):
-            services.connections.pause.beginShutdown()
-            result = .done
-        case .shutdown(.resumeWrites):
-            services.connections.pause.abandonShutdown()
-            result = .done
         case .shutdown(.save): return requestRDBSave(.foreground, number, now: now)
-        case .shutdown(.stop): result = .done
+        case .shutdown(let step):
+            if case .pauseWrites = step { services.connections.pause.beginShutdown() }
+            if case .resumeWrites = step { services.connections.pause.abandonShutdown() }
+            result = .done
         case .lastSave where services.settings.rdbLocation != nil:
             let second = administration.rdbSaves.status.lastSecond
             result = services.settings.loopIndex == 0 ? .least(second) : .done
@@ -87,12 +84,7 @@ extension LoopCore {
         case .report(let options): result = .report(report(for: options))
         case .executionCounts(let withCalls):
             result = .report(executionCounts(withCalls: withCalls))
-        case .counterSamples(let withCalls):
-            let run = services.outbox.ownAddress.incarnation &+ reporter.resetCount
-            let counts = ExecutionCounts(executionCounts(withCalls: withCalls))
-            result = .counterSamples([
-                CounterSample(loop: services.settings.loopIndex, run: run, counts: counts)
-            ])
+        case .counterSamples(let withCalls): result = .counterSamples([counterSample(withCalls)])
         case .scriptDenials:
             let log = services.executor.accessLog
             result = .encoded(
@@ -160,6 +152,13 @@ extension LoopCore {
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }
         finishPart(number, result, of: query, now: now)
+    }
+
+    private mutating func counterSample(_ withCalls: Bool) -> CounterSample {
+        CounterSample(
+            loop: services.settings.loopIndex,
+            run: services.outbox.ownAddress.incarnation &+ reporter.resetCount,
+            counts: ExecutionCounts(executionCounts(withCalls: withCalls)))
     }
 
     /// Finishes this event loop's part, and asks the peers too if the query sums their counters.

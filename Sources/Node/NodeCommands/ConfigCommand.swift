@@ -137,7 +137,10 @@ struct ConfigCommand {
             try checkEviction(parameter, value)
             try checkWorkLimit(parameter, value)
             if case .durabilityRules = parameter.kind {
-                if value.isEmpty, !cluster.hasHadPeriodicDatabases { continue }
+                if value.isEmpty, cluster.metadata.featureVersion < FeatureVersion.periodicDatabases
+                {
+                    continue
+                }
                 try checkDurability(parameter, value)
             }
             if value != present { try checkNames(parameter, value, present: present, users: users) }

@@ -12,6 +12,8 @@ struct DurabilityBarrier {
     private struct Wait {
         let ticket: ReplyTicket
         let startedAt: Instant
+        /// The encoded ``ShardDurability`` of metadata that has the change.
+        var durability: [UInt8] = []
         /// By shard: `false` while it is being asked, `true` once it has confirmed.
         var asked = SortedMap<GroupID, Bool>()
     }
@@ -25,9 +27,14 @@ struct DurabilityBarrier {
 
     func owns(_ carrier: SessionIndex) -> Bool { courier.owns(carrier) }
 
-    mutating func begin(_ number: UInt64, for ticket: ReplyTicket, now: Instant) {
+    mutating func begin(
+        _ number: UInt64, for ticket: ReplyTicket, now: Instant, _ cluster: borrowing ClusterView
+    ) {
         assert(waits[number] == nil, "change \(number) waits twice")
-        waits[number] = Wait(ticket: ticket, startedAt: now)
+        var wait = Wait(ticket: ticket, startedAt: now)
+        ShardDurability(periodic: cluster.periodicDatabases, epoch: cluster.metadata.epoch)
+            .encode(into: &wait.durability)
+        waits[number] = wait
     }
 
     /// Asks the shards that haven't confirmed the change, and answers the clients whose wait is over.
@@ -56,7 +63,7 @@ struct DurabilityBarrier {
                 }
                 waits[number]?.asked[group] = false
                 courier.send(
-                    [DurabilityRequest.words],
+                    [DurabilityRequest.words(wait.durability)],
                     to: KeyLocation(slot: SlotID(slot), database: .sharded),
                     (number, group), &services)
             }
@@ -68,9 +75,7 @@ struct DurabilityBarrier {
         -> CourierWork
     {
         if let (call, answers) = courier.takeAnswers(of: carrier, &services) {
-            // A later change replaces the awaited one.
-            let isAdopted = answers.first?.bytes == services.cluster.periodicDatabases.encode()
-            waits[call.wait]?.asked[call.group] = isAdopted ? true : nil
+            waits[call.wait]?.asked[call.group] = answers.first?.bytes == nil ? nil : true
         }
         return courier.takeWork()
     }

@@ -96,7 +96,9 @@ struct PendingChanges {
             }
             changes[ticket] = nil
             if change.changesDurability {
-                durability.begin(ticket, for: change.ticket, now: services.executor.present.boot)
+                durability.begin(
+                    ticket, for: change.ticket, now: services.executor.present.boot,
+                    services.cluster)
                 continue
             }
             let reply = services.connections.beginReply(change.ticket)

@@ -461,11 +461,9 @@ struct EntryApplier {
             blocked.serve(
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
         case .durability:
-            var reader = ByteReader([UInt8](copying: bytes))
-            guard let durability = try? ShardDurability(reading: &reader) else {
+            guard (try? machine.durability.adopt(bytes)) != nil else {
                 return applying.stopBeforeUnreadable()
             }
-            machine.durability = durability
         case .eventClasses:
             guard bytes.count == 2 else { return applying.stopBeforeUnreadable() }
             local.adopt(

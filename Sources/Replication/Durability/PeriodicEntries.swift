@@ -46,14 +46,15 @@ enum PeriodicEntries {
         } && allows(shard.payload.span, in: databases, on: machine, at: stamp)
     }
 
-    /// Whether the request changes what all of the shard's databases share, such as its functions.
+    /// Whether the request changes what all of the shard's databases share, such as its functions and channels.
     private static func changesShard(
         _ operation: borrowing PendingOperation, _ services: borrowing LoopServices
     ) -> Bool {
         guard operation.row >= 0 else { return false }
         switch services.executor.table.rows[Int(operation.row)].script {
-        case nil, .run?, .probe?, .keep?, .durability?: return false
-        case .scripts?, .functions?, .keyLoan?, .capture?: return true
+        case nil: return services.executor.table.heard[Int(operation.row)].message != nil
+        case .run?, .probe?, .keep?: return false
+        case .scripts?, .functions?, .keyLoan?, .capture?, .durability?: return true
         }
     }
 

@@ -34,6 +34,13 @@ extension Shard {
         return synced
     }
 
+    /// Whether the committed entries from `index` on may all be periodic; `nil` until they are applied.
+    func hasOnlyPeriodicEntries(from index: LogIndex) -> Bool? {
+        guard kind == .shard, !isHalted else { return false }
+        guard let machine, machine.isReady, appliedIndex >= raft.commitIndex else { return nil }
+        return machine.durability.epoch != 0 && index > periodicTail.synced?.index ?? appliedIndex
+    }
+
     /// Whether the shard may have periodic entries, and `database` must not depend on them.
     @inline(never)
     func isSynced(besidePeriodic database: DatabaseID) -> Bool {

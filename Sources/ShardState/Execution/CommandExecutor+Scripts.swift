@@ -30,7 +30,9 @@ extension CommandExecutor {
             machine.releaseNotifications(in: context.database, work: &workInTurn)
         case .capture(let step):
             reply.bulk(try CaptureStep(step, request).run(on: machine, now: context.now))
-        case .durability: reply.bulk(machine.durability.periodic.encode())
+        case .durability:
+            guard (try? machine.durability.adopt(request[1])) != nil else { throw .syntax }
+            reply.bulk(machine.durability.periodic.encode())
         case .probe:
             ScriptDelivery.probe(request, &machine.scripts, present: context.present, &reply)
         case .keep:

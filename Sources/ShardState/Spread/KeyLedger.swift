@@ -227,7 +227,7 @@ package struct KeyLedger {
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
         floor = try reader.read(UInt64.self, "floor of loans")
-        generation = try reader.read(UInt64.self, "epoch of loans")
+        generation = try reader.read(UInt64.self, "generation of loans")
         takenCount = try reader.read(UInt64.self, "count of taken keys")
         for _ in 0..<(try reader.read(UInt32.self, "count of lent keys")) {
             let (key, loan) = (try reader.readSized("key"), try reader.read(UInt64.self, "loan"))

@@ -91,8 +91,8 @@ package struct SimulationPlan: Sendable {
     package static let operationCount = 800
     /// How long the faults go on.
     package static let duration: UInt64 = .seconds(25)
-    /// In the 100,000 seeds from this one on, `sync` nodes have a database that is periodic at times.
-    package static let firstPeriodicDatabaseSeed: UInt64 = 500_001
+    /// In these, `sync` nodes have a database that is periodic at times.
+    package static let periodicDatabaseSeeds: ClosedRange<UInt64> = 500_001...600_000
     /// From this seed on, runs are about messages, keyspace events and tracking.
     package static let firstMessageSeed: UInt64 = 1_000_001
     /// How long the faults go on in those.
@@ -129,7 +129,7 @@ package struct SimulationPlan: Sendable {
     /// The only database that may lose acknowledged writes, where the nodes are `sync`.
     var periodicDatabase: DatabaseID? {
         if isDurabilityDrill { return .whole(1) }
-        guard Self.firstPeriodicDatabaseSeed..<600_001 ~= seed else { return nil }
+        guard Self.periodicDatabaseSeeds ~= seed else { return nil }
         return seed % 4 < 2 ? .whole(0) : .sharded
     }
     /// The nodes' setting.
@@ -325,6 +325,8 @@ package struct SimulationPlan: Sendable {
         raft.electionMilliseconds = 300
         raft.leaseMilliseconds = min(raft.leaseMilliseconds, 270)
         stateCheckMilliseconds = 600_000
+        // A request in parts is synced.
+        partByteCount = max(partByteCount, 400)
     }
 
     /// A small cluster with far more data than in the other drills, which goes in larger pieces.

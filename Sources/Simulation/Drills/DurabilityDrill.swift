@@ -10,7 +10,9 @@ final class DurabilityDrill {
     private let world: World
     private var steps: Drills
     /// The clients of the two databases.
-    private let (durable, cache) = (DrillClients.numbers.lowerBound, DrillClients.numbers.lowerBound + 1)
+    private let (durable, cache) = (
+        DrillClients.numbers.lowerBound, DrillClients.numbers.lowerBound + 1
+    )
     private var lostWriteCount = 0
 
     init(in world: World, _ clients: DrillClients) {
@@ -19,7 +21,9 @@ final class DurabilityDrill {
     }
 
     func run() {
-        guard world.wait(until: { [world] in world.acceptsConfiguration }, "not all nodes have joined")
+        guard
+            world.wait(
+                until: { [world] in world.acceptsConfiguration }, "not all nodes have joined")
         else { return }
         connect(to: 0)
         for (number, round) in world.random.shuffle(Round.allCases + Round.allCases).enumerated()
@@ -73,8 +77,10 @@ final class DurabilityDrill {
     private func keepKeyExpired() {
         insist("SET Q value PX 4000", by: durable)
         let deadline = world.now + .seconds(4)
-        steps.sleep(.milliseconds(3_700))
-        slowDisks(milliseconds: 300)
+        steps.sleep(.milliseconds(3_500))
+        // No fsync of these periodic entries ends before the deadline.
+        slowDisks(milliseconds: 80)
+        while case .integer(25...)? = insist("PTTL Q", by: durable) {}
         while world.isFaultless, insist("GET Q", by: durable) != .null {
             insist("INCR Q", by: cache)
             if world.now > deadline + .seconds(5) { world.violate("\(steps.key) doesn't expire") }
@@ -84,15 +90,18 @@ final class DurabilityDrill {
     }
 
     private func keepTokensRising() {
-        steps.sleep(.seconds(4))
-        slowDisks(milliseconds: 300)
+        insist("SET Q synced", by: durable)
+        steps.sleep(.seconds(3))
+        slowDisks(milliseconds: 80)
         let first = insist("LOCK.ACQUIRE Q:lock owner PX 60000", by: cache)
         rebootAll()
         if insist("EXISTS Q:lock", by: cache) == .integer(0) { lostWriteCount += 1 }
-        let second = insist("LOCK.ACQUIRE Q:next owner PX 60000", by: world.random.choice(of: [durable, cache]))
+        let second = insist(
+            "LOCK.ACQUIRE Q:next owner PX 60000", by: world.random.choice(of: [durable, cache]))
         guard case .integer(let old)? = first, case .integer(let new)? = second, new > old else {
             return world.violate(
-                "in \(steps.key), \(String(describing: second)) follows the token \(String(describing: first))")
+                "in \(steps.key), \(String(describing: second)) follows the token \(String(describing: first))"
+            )
         }
     }
 
@@ -114,7 +123,8 @@ final class DurabilityDrill {
             steps.sleep(.seconds(2))
             world.perform(FaultStep.restore(paths: leaderCuts))
             connect(to: laggard)
-            return expect("GET Q", by: cache, toAnswer: "periodic", "one power cut has lost a write")
+            return expect(
+                "GET Q", by: cache, toAnswer: "periodic", "one power cut has lost a write")
         }
         steps.wait("the others elect a leader") { steps.leader != leader }
         steps.sleep(.seconds(1))
@@ -127,6 +137,7 @@ final class DurabilityDrill {
     /// The reply to `CONFIG SET` covers the earlier writes too.
     private func returnToSync() {
         slowDisks(milliseconds: 30)
+        insist("SET Q synced", by: durable)
         insist("SET Q earlier", by: cache)
         insist("CONFIG SET durability-databases 1:sync", by: durable)
         let last = world.random.choice(of: ["earlier", "later"])
@@ -159,7 +170,9 @@ final class DurabilityDrill {
             world.cutPower(node, losing: .everything)
             world.scheduleStart(node, after: .milliseconds(50))
         }
-        steps.wait("the shard has a new leader") { steps.group.flatMap { world.leaders[$0]?.term } != term }
+        steps.wait("the shard has a new leader") {
+            steps.group.flatMap { world.leaders[$0]?.term } != term
+        }
         connect(to: world.random.below(world.nodes.count))
     }
 
@@ -167,9 +180,12 @@ final class DurabilityDrill {
     private func awaitRecovery() {
         steps.sleep(.seconds(3))
         let isRecovered = { [world] in
-            world.isWhole && world.divergence() == nil && world.nodes.allSatisfy { $0.forgotSince == nil }
+            world.isWhole && world.divergence() == nil
+                && world.nodes.allSatisfy { $0.forgotSince == nil }
         }
-        guard world.wait(until: isRecovered, "the replicas differ after \(steps.key)") else { return }
+        guard world.wait(until: isRecovered, "the replicas differ after \(steps.key)") else {
+            return
+        }
         connect(to: world.random.below(world.nodes.count))
     }
 
@@ -194,9 +210,14 @@ final class DurabilityDrill {
         return nil
     }
 
-    private func expect(_ command: String, by client: Int, toAnswer value: String?, _ complaint: String) {
+    private func expect(
+        _ command: String, by client: Int, toAnswer value: String?, _ complaint: String
+    ) {
         let reply = insist(command, by: client)
-        guard world.isFaultless, reply != value.map({ .bulk(Array($0.utf8)) }) ?? .null else { return }
-        world.violate("\(complaint) in \(steps.key): \(command) answers \(String(describing: reply))")
+        guard world.isFaultless, reply != value.map({ .bulk(Array($0.utf8)) }) ?? .null else {
+            return
+        }
+        world.violate(
+            "\(complaint) in \(steps.key): \(command) answers \(String(describing: reply))")
     }
 }
