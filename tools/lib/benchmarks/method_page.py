@@ -1,7 +1,7 @@
 """The manual's page on how the benchmarks are measured and regenerated."""
 from . import network_report, report
 from .formatting import section
-from .jobs import applications, cpu_cost, standalone_port
+from .jobs import applications, cloud, cpu_cost, standalone_port
 from .rounds import Result
 
 PATH = "internals/benchmarks.md"
@@ -28,6 +28,8 @@ THROUGHPUT = """\
 def markdown(document: Result) -> str:
     lines = ["# Benchmark method", "", "How the [benchmarks](../benchmarks.md) are measured. `tools/bench` generates both pages.",
              *section("Regenerating the results", REGENERATING)]
+    if report.results_of(document, cloud.ROWS):
+        lines += section("Emulated cloud", cloud.METHOD)
     if felt := report.results_of(document, applications.ROWS):
         lines += section("Applications", "\n".join(applications.legend(felt, "../")))
     if leading := report.leading_results(document):

@@ -67,7 +67,7 @@ def setup(document: Result) -> list[str]:
     return section("Hardware and method", (
         f"Martlet `{facts['commit']}` ran on {facts['cores']} cores of {facts['cpu']} with {facts['memory_gib']} GiB, {facts['system']}, "
         f"Linux {facts['kernel']} and {facts['file_system']}, on {facts['date']}{report.stolen(facts)}. "
-        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent unless it is emulated.\n\n"
+        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent.\n\n"
         f"Figures are medians of {document['rounds']} rounds of about {document['seconds']:g} s, which alternate between Martlet and its peer. "
         "Repeated runs differ by about a tenth. **A pair of figures is always Martlet/peer**, and a ratio above 1 favors Martlet. "
         f"Values have {VALUE_BYTES} bytes, in {KEYS:,} random keys. `sync` and `periodic` are the [durability modes](guarantees.md#durability). "
@@ -78,7 +78,7 @@ def standalone(results: Sequence[Result]) -> list[str]:
     return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
             *standalone_port.comparison(results), "",
             f"The [method]({method_page.PATH}#standalone-port) defines the columns and peers. `WAITAOF` matches Martlet's durability. "
-            "Valkey can stall if it is pipelined, so the faster of the two ways is shown. A lock takes etcd two round trips and Martlet one, which favors Martlet."]
+            "A lock takes etcd two round trips and Martlet one, which favors Martlet."]
 
 
 def workloads(results: Sequence[Result]) -> list[str]:
@@ -94,12 +94,12 @@ def losses(results: Sequence[Result]) -> list[str]:
     rows = []
     for result in results:
         row = result["row"]
-        if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1:
+        if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1 and not is_tie(result):
             label, cost = (WORKLOADS | AT_REST | CPU_COSTS).get(row) or (f"{result['workload']}, against {result['peer']}", STANDALONE_COSTS.get(row, ""))
             rows.append((label, cost, f"{advantage:.2f}"))
     if not rows:
         return section("Where Martlet loses", "No ratio of this run is below 1.")
-    return [*section("Where Martlet loses", "These are all ratios below 1, except for [applications](#applications) and [scale and distance](#scale-and-distance)."),
+    return [*section("Where Martlet loses", "These are all ratios below 1, except for ties, [applications](#applications) and [scale and distance](#scale-and-distance)."),
             *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
 
 
@@ -112,8 +112,8 @@ def markdown(document: Result) -> str:
     if missing := [f"`{row}`" for row in ROWS if row not in results]:
         lines += ["", f"**Not measured:** {', '.join(missing)}."]
     lines += setup(document)
-    if emulated := report.results_of(document, cloud.ROWS):
-        lines += cloud.markdown(emulated)
+    if report.results_of(document, cloud.ROWS):
+        lines += ["", f"The README has the [emulated cloud](../README.md#performance) ([method]({method_page.PATH}#emulated-cloud))."]
     if felt := report.results_of(document, applications.ROWS):
         lines += applications.summary(felt, f"{method_page.PATH}#applications")
     if leading:
@@ -136,6 +136,8 @@ def spread(result: Result) -> str:
 
 
 def is_tie(result: Result) -> bool:
+    if result["row"] not in (*standalone_port.ROWS, *cpu_cost.ROWS):
+        return False
     low, high = map(float, spread(result).split("–"))
     return low < 1 < high
 

@@ -167,7 +167,7 @@ def replicated_text(results: Sequence[Result]) -> str:
 def summary(results: Sequence[Result], method_link: str) -> list[str]:
     """The section without its legend."""
     return [*section("Applications", INTRODUCTION), *comparison(results), "",
-            f"The [floor]({method_link}) only replicates and syncs a write. No library sends `WAITAOF`.{replicated_text(results)}"]
+            f"The [floor]({method_link}) only replicates and syncs a write. No library sends `WAITAOF`."]
 
 
 def markdown(results: Sequence[Result]) -> list[str]:

@@ -25,6 +25,9 @@ HOST = 1
 SLOW_FSYNC = ("strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=/dev/null", "--trace=fsync,fdatasync",
               f"--inject=fsync,fdatasync:delay_exit={FSYNC_MS}ms")
 WAITAOF = harness.request(("WAITAOF", 1, 1, 0))
+METHOD = (f"Data is in memory, each fsync is delayed by {FSYNC_MS:g} ms, and each round trip between nodes by {ROUND_TRIP_MS:g} ms. The emulation adds "
+          "its own overhead to both. Clients share a server's host, and write one key at a time. The systems run one after the other, "
+          "and all but Redis have three nodes.")
 
 Write = Callable[[bytes], None]
 # Opens a connection, and returns the function that writes one key over it.
@@ -165,7 +168,10 @@ def cells(case: Result) -> list[str]:
 
 def comparison(results: list[Result], title: str = "System") -> list[str]:
     heads = [f"{count} client{'s' * (count > 1)}: {unit}" for count in CLIENT_COUNTS for unit in ("median ms", "writes/s")]
-    return table([title, *heads], 1, [cells(case) for result in results for case in result["cases"]])
+    cases = [case for result in results for case in result["cases"]]
+    stalls = any("WAITAOF" in case["name"] and medians(case["loads"][0]["rounds"])["ms"] > 100 for case in cases)
+    note = ["", "With one client, Valkey's `WAITAOF` stalls in this emulation, so those figures don't show its usual speed."] if stalls else []
+    return [*table([title, *heads], 1, [cells(case) for case in cases]), *note]
 
 
 def summary(results: list[Result]) -> list[str]:
@@ -175,7 +181,4 @@ def summary(results: list[Result]) -> list[str]:
 
 
 def markdown(results: list[Result]) -> list[str]:
-    return [*section("Emulated cloud", (
-        f"Data is in memory, each fsync is delayed by {FSYNC_MS:g} ms, and each round trip between nodes by {ROUND_TRIP_MS:g} ms. The emulation adds "
-        "its own overhead to both. Clients share a server's host, and write one key at a time. The systems run one after the other, "
-        "and all but Redis have three nodes.")), *comparison(results)]
+    return [*section("Emulated cloud", METHOD), *comparison(results)]

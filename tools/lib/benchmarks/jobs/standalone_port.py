@@ -225,7 +225,7 @@ def legend(results: Sequence[Result]) -> list[str]:
                  + f": the faster of {' and '.join(rivals)} in that row" * bool(rivals) + ".")
     if any("WAITAOF" in result["peer"] for result in results):
         lines.append("- **WAITAOF** means `appendfsync always`, all clients on the primary, and `WAITAOF 1 1 0` after each pipeline, "
-                     "sent with it or after its replies, whichever is faster. "
+                     "sent with it or after its replies, whichever is faster, because Valkey can stall on it. "
                      "As in Martlet, a write then counts once two nodes have synced it.")
     if on_etcd := [result for result in results if result["peer"].startswith("etcd")]:
         lines.append(f"- {etcd_method(on_etcd)}")
