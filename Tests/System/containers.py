@@ -66,11 +66,16 @@ def debian():
     return archive
 
 
-def isolate():
-    """Gives this process, and all that it starts from now on, a network and mounts that nobody else sees."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
+def isolate_mounts(further_flags=0):
+    """Gives this process, and all that it starts from now on, mounts that nobody else sees."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | further_flags) != 0:
         raise OSError(ctypes.get_errno(), "unshare")
     run("mount", "--make-rprivate", "/")
+
+
+def isolate():
+    """The same for the network too."""
+    isolate_mounts(CLONE_NEWNET)
     run("ip", "link", "set", "lo", "up")
 
 

@@ -14,6 +14,7 @@ import threading
 import time
 import types
 
+import containers
 import test_faults
 from disks import disks, obstacle, run
 from harness import (LONG, MARTLET, OPTIONS, Closed, LocalCluster, RawClient, Suite, admin, end_process,
@@ -359,6 +360,8 @@ def main():
         reason = obstacle(path)
     if reason:
         suite.skip_all(reason)
+    # Another test's new mount namespace would copy these mounts, and keep a file system shut down across its remount.
+    containers.isolate_mounts()
     suite.check_all()
     suite.end()
 

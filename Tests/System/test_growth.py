@@ -235,18 +235,19 @@ def recovery():
 @suite.test
 def rate():
     """a copy moves no faster than cluster.move-rate, the status shows how far it is, and a removal can be taken back"""
-    with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1", "cluster.move-rate=1mb")) as nodes:
+    # A copy is not paced while a voter is silent. The bandwidth bounds what it gains in such a moment.
+    with cluster(3, (*QUICK, *CALM, *UNSPLIT, "cluster.shards=1", "cluster.move-rate=1mb", "journal.snapshot-bandwidth=3mb")) as nodes:
         check = fill(nodes, 12)
         nodes.local("add")
-        removal = subprocess.Popen(command(nodes, "remove", "node-3"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         begin = time.monotonic()
+        removal = subprocess.Popen(command(nodes, "remove", "node-3"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
         def percent():
             moving = topology(nodes).get("moving", {})
             copied = max([copy["percent"] for copy in moving.get("copies", [])], default=0)
             assert copied or not moving.get("measured"), moving
             return copied
-        wait_until(lambda: 20 < percent() < 100 and topology(nodes)["moving"]["measured"], 30, "a fifth has come")
+        wait_until(lambda: 40 < percent() < 100 and topology(nodes)["moving"]["measured"], 30, "two fifths have come")
         assert percent() / 100 * 12 < time.monotonic() - begin + 1
         status = run(nodes, "status")
         assert "MOVING" in status and "done in about" in status and "node-3 is leaving the cluster" in status, status

@@ -43,9 +43,11 @@ def joined(nodes, number):
     try:
         report = wait_until(lambda: topology(made), 30, f"node {number} answers")
         made["id"] = report["node"]
-        # The new node gets the metadata last, and refuses commands until then.
-        wait_until(lambda: all(any(node["id"] == made["id"] and node["role"] != "joining" for node in topology(viewer)["nodes"])
-                               for viewer in (nodes.nodes[0], made)), 30, "the node has joined")
+        wait_until(lambda: any(node["id"] == made["id"] and node["role"] != "joining"
+                               for node in topology(nodes.nodes[0])["nodes"]), 30, "the node has joined")
+        # The new node refuses commands until it has applied that metadata. It knows its role earlier, from the log.
+        epoch = topology(nodes.nodes[0])["cluster"]["epoch"]
+        wait_until(lambda: topology(made)["cluster"]["epoch"] >= epoch, 30, "the node has the metadata")
         yield made
     finally:
         end_process(process)

@@ -273,7 +273,6 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
                 wrong += writers.finish()
                 tell(f"periodic databases acknowledged {writers.write_count} writes, and lost {writers.loss_count}")
             outcome = workload.settle(seconds)
-            outcome["periodic_losses"] = writers.loss_count if writers else 0
             outcome["violations"] += [{"text": text, "history": []} for text in wrong]
             outcome["deliveries"] = sum(len(each.texts) for each in traffic.subscriptions) if traffic else 0
             made.revive()   # notes who has ended meanwhile
