@@ -41,7 +41,7 @@ FAMILY_PATHS = {
     7000001: ["Sources/Node/Spread", "Sources/ShardState/Spread"],
     8000001: ["Sources/Node/Capture", "Sources/ShardState/Capture"],
     9000001: ["Sources/Search"],
-    9500001: ["Sources/Consensus", "Sources/Journal", "Sources/Replication/Durability"],
+    9500001: ["Sources/Journal", "Sources/Replication/Durability"],
     10000001: ["Sources/Node", "Sources/PubSub", "Sources/Replication", "Sources/ShardState"],
 }
 CALIBRATION_SEEDS = "295..304"
@@ -66,6 +66,7 @@ SYSTEM_PATHS = {
     "Sources/Consensus": "faults no_elections",
     "Sources/ControlPlane": "growth replacement",
     "Sources/CPrimitives": "arm64",
+    "Sources/Replication/Durability": "durability_databases",
     "Sources/Journal": "corruption disks faults",
     "Sources/Replication": "eviction faults splits",
     "Sources/Replication/Memory": "overload",
