@@ -67,6 +67,7 @@ SYSTEM_PATHS = {
     "Sources/ControlPlane": "growth replacement",
     "Sources/CPrimitives": "arm64",
     "Sources/Replication/Durability": "durability_databases",
+    "Sources/ScatterGather": "sharded_recipes",
     "Sources/Journal": "corruption disks faults",
     "Sources/Replication": "eviction faults splits",
     "Sources/Replication/Memory": "overload",
