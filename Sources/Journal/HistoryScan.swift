@@ -8,12 +8,15 @@ package struct HistoryScan {
         package let group: GroupID
         /// In no order. They overlap where entries were copied forward.
         package private(set) var pages: [LogPage] = []
+        private(set) var lastStamp: Int64 = 0
+        fileprivate(set) var configurations = SortedMap<LogIndex, Configuration>()
         private var lastIndex = LogIndex.zero
 
         fileprivate init(group: GroupID) { self.group = group }
 
-        fileprivate mutating func add(_ head: RecordHead, in batch: SegmentRange) {
+        fileprivate mutating func add(_ head: RecordHead, stamp: Int64, in batch: SegmentRange) {
             lastIndex = max(lastIndex, head.index)
+            lastStamp = max(lastStamp, stamp)
             if let page = pages.last, page.term == head.term, page.last.next == head.index,
                 page.range.segment == batch.segment,
                 batch.bytes.lowerBound - page.range.bytes.lowerBound < pageByteCount
@@ -31,6 +34,7 @@ package struct HistoryScan {
             guard index < lastIndex else { return }
             lastIndex = index
             pages.removeAll { $0.first > index }
+            configurations.removeAll { logged, _ in logged > index }
             for position in pages.indices {
                 pages[position].last = min(pages[position].last, index)
             }
@@ -45,11 +49,20 @@ package struct HistoryScan {
     package private(set) var corruptSegments: [UInt64] = []
     private var closed: [Log] = []
     private var open = SortedMap<GroupID, Log>()
+    /// Of the replicas that the last segment names.
+    private var states = SortedMap<GroupID, GroupState>()
     private var previous: SegmentLink?
 
     package init() {}
 
     package var logs: [Log] { closed + open.values }
+
+    /// Where the logs of the WAL's present replicas end, if that is known.
+    package var ends: [(group: GroupID, end: StoredLogEnd)] {
+        states.compactMap { group, state in
+            StoredLogEnd(state, open[group] ?? Log(group: group)).map { (group, $0) }
+        }
+    }
 
     /// Whether a file with this header was written to as segment `sequence`. Otherwise it is a spare.
     package static func isUsed(_ sequence: UInt64, header bytes: [UInt8]) -> Bool {
@@ -80,6 +93,7 @@ package struct HistoryScan {
     }
 
     private mutating func begin(_ header: SegmentHeader) {
+        states = SortedMap()
         guard let previous, previous != header.previous else { return }
         if previous.sequence == header.previous?.sequence {
             corruptSegments.append(previous.sequence)
@@ -96,10 +110,19 @@ package struct HistoryScan {
         if kind == .entry || kind == .carriedEntry {
             if kind == .entry {
                 open[group, default: Log(group: group)].truncate(after: head.index.previous)
+                states[group]?.lastIndex = head.index
             }
-            return open[group, default: Log(group: group)].add(head, in: batch)
+            var reader = ByteReader(bytes, in: record.body)
+            let stamp = try reader.readStamp("stamp")
+            open[group, default: Log(group: group)].add(head, stamp: stamp, in: batch)
+            if EntryKind(rawValue: head.detail) == .configuration {
+                open[group]?.configurations[head.index] = try? Configuration(reading: &reader)
+            }
+            return
         }
-        switch try StoredRecord(head, body: record.body, of: bytes) {
+        let stored = try StoredRecord(head, body: record.body, of: bytes)
+        follow(stored, of: group)
+        switch stored {
         case .checkpoint(_, let state):
             if let snapshot = state.snapshot { note(snapshot, of: group) }
         case .logged(.snapshot(_, let snapshot), let keepsLog):
@@ -109,6 +132,23 @@ package struct HistoryScan {
         case .logged(.truncation(_, let last), _): open[group]?.truncate(after: last)
         case .logged(.groupCreated, _), .logged(.groupRemoved, _), .logged(.quarantined, _):
             close(group)
+        case .logged, .carried, .lostGroups: break
+        }
+    }
+
+    /// Applies a record other than an entry to the state of its replica.
+    private mutating func follow(_ record: StoredRecord, of group: GroupID) {
+        switch record {
+        case .checkpoint(_, let state): states[group] = state
+        case .logged(.groupCreated(_, let replica, let configuration), _):
+            states[group] = GroupState(replica: replica, initialConfiguration: configuration)
+        case .logged(.groupRemoved, _): states[group] = nil
+        case .logged(let logged, let keepsLog) where logged.group != nil:
+            // The replica's clock is of no interest here.
+            let moment = Moment(boot: .zero, wallNanoseconds: 0)
+            let change = try? states[group]?.apply(
+                logged, keepsLog: keepsLog, moment: moment, bootID: 0, fault: nil)
+            if change == nil { states[group] = nil }
         case .logged, .carried, .lostGroups: break
         }
     }

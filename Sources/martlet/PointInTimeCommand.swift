@@ -59,7 +59,7 @@ struct PointInTimeCommand: ParsableCommand {
         let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
             "scanned \(sizeText(byteCount)) of WAL"
         }
-        let history = try ClusterHistory(directories: directories, report: report)
+        let history = try ClusterHistory(directories: directories, now: now, report: report)
         for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
         guard
             let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })

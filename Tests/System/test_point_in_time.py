@@ -204,6 +204,27 @@ def test_the_latest_state_of_a_crashed_leader(past, restored):
     assert strings(restored(past.crashed, "--to", "latest")) == past.states["start"][1]
 
 
+@pytest.mark.parametrize(("size", "given"), [(1, 1), (3, 2), (3, 3)])
+def test_the_disks_of_a_crashed_majority_have_every_acknowledged_write(size, given, restored):
+    with harness.cluster(size, (*SMALL[:3], *RETAINED, *harness.CALM, SHARDED, "cluster.shards=3")) as nodes:
+        client, numbers = client_of(nodes, 1), range(1, given + 1)
+        moment = point(client)
+        for number in numbers:
+            wait_reaches(moment, data(nodes, number))
+        if given < size:
+            nodes.kill(size)
+            wait_until(lambda: sum(nodes.slots_led_by(number) for number in numbers) == 16384, 30, "two nodes lead")
+        # The other shards stay idle.
+        written = {f"{{busy}}:{number}": str(number) for number in range(200)}
+        for key, value in written.items():
+            client.set(key, value)
+        for number in numbers:
+            os.kill(nodes.nodes[number - 1]["pid"], signal.SIGSTOP)
+        for number in numbers:
+            nodes.kill(number)
+        assert strings(restored(*(data(nodes, number) for number in numbers), "--to", "latest")) == written
+
+
 def test_corruption_is_reported_and_another_node_fills_the_gap(past, restored, tmp_path):
     copy = shutil.copytree(past.kept, tmp_path / "copy")
     for file in copy.rglob("segment-*.log"):

@@ -6,6 +6,21 @@ import Topology
 
 /// The history that some data directories of one cluster hold together.
 package final class ClusterHistory {
+    /// The newest records of one data directory.
+    private struct NodeRecords {
+        let marks: [CommitMark]
+        let ends: [(group: GroupID, end: StoredLogEnd)]
+
+        /// The wall time of the last mark or entry.
+        func lastActivity(by clocks: [GroupID: WallClock]) -> Int64 {
+            let stamps =
+                marks.map { (group: $0.group, stamp: $0.time, term: $0.term) }
+                + ends.map { (group: $0.group, stamp: $0.end.stamp, term: $0.end.term) }
+            return stamps.compactMap { clocks[$0.group]?.time(of: $0.stamp, in: $0.term) }.max()
+                ?? 0
+        }
+    }
+
     /// Findings that may explain why a time is out of reach.
     package private(set) var warnings: [String] = []
     /// Ascending, so the metadata comes first and parents precede their children.
@@ -34,7 +49,9 @@ package final class ClusterHistory {
     }
 
     /// Reads the directories, without locking or changing them. `report` gets the bytes read so far.
-    package init(directories: [String], report: (Int) -> Void) throws(BackupFailure) {
+    ///
+    /// `now` is a wall time before the call: a running node may write to a WAL that has already been read.
+    package init(directories: [String], now: Int64, report: (Int) -> Void) throws(BackupFailure) {
         try recovering {
             let clusters = try directories.map(Self.cluster)
             if let other = clusters.firstIndex(where: { $0 != clusters[0] }) {
@@ -43,10 +60,19 @@ package final class ClusterHistory {
             }
             var findings: [GroupID: GroupHistory.Findings] = [:]
             var byteCount = 0
-            for directory in directories {
+            let nodes = try directories.map { directory in
                 try read(directory, into: &findings) {
                     byteCount += $0
                     report(byteCount)
+                }
+            }
+            let clocks = findings.mapValues { WallClock($0.marks) }
+            // Without marks, stamps can't be converted to wall time.
+            for node in nodes where !node.marks.isEmpty {
+                let ranUntil = min(now, node.lastActivity(by: clocks))
+                for (group, end) in node.ends {
+                    findings[group, default: .init()].witnesses.append(
+                        QuorumEnd.Witness(end: end, ranUntil: ranUntil))
                 }
             }
             let metadata = try GroupHistory(.metadata, findings[.metadata] ?? .init(), older: [])
@@ -187,11 +213,11 @@ package final class ClusterHistory {
     private func read(
         _ directory: String, into findings: inout [GroupID: GroupHistory.Findings],
         report: (Int) -> Void
-    ) throws {
+    ) throws -> NodeRecords {
         // Before the log, so that a running node has written the entries that they name.
-        for mark in try marks(in: directory) {
-            findings[mark.group, default: .init()].marks.append(mark)
-        }
+        let marks = try marks(in: directory)
+        for mark in marks { findings[mark.group, default: .init()].marks.append(mark) }
+        var ends: [(group: GroupID, end: StoredLogEnd)] = []
         let prefix = "journal-"
         for name in try FileSystem.names(in: directory)
         where name.hasPrefix(prefix) && Int(name.dropFirst(prefix.count)) != nil {
@@ -200,6 +226,7 @@ package final class ClusterHistory {
             warnings += scan.corruptSegments.map {
                 "\(WALFile.segment($0)) of \(wal.path) is corrupt or incomplete"
             }
+            ends += scan.ends
             for log in scan.logs {
                 findings[log.group, default: .init()].logs.append(
                     log.pages.map { CommittedLog.Page(wal: wal, page: $0) })
@@ -213,6 +240,7 @@ package final class ClusterHistory {
                 findings[group, default: .init()].files[index] = wal
             }
         }
+        return NodeRecords(marks: marks, ends: ends)
     }
 
     private func marks(in directory: String) throws -> [CommitMark] {

@@ -4,7 +4,7 @@ import ShardState
 
 /// The entries of one group that are provably committed, merged from all its replicas. There may be gaps.
 ///
-/// A commit mark or a snapshot proves one entry. By Raft's log matching, that proves the earlier entries of its term on every
+/// A commit mark, a snapshot or a ``QuorumEnd`` proves one entry. By Raft's log matching, that proves the earlier entries of its term on every
 /// replica, and whatever precedes a proven entry in the same log.
 struct CommittedLog {
     struct Page {

@@ -8,6 +8,7 @@ final class GroupHistory {
     struct Findings {
         var logs: [[CommittedLog.Page]] = []
         var marks: [CommitMark] = []
+        var witnesses: [QuorumEnd.Witness] = []
         var snapshots: [LogIndex: SnapshotMetadata] = [:]
         var files: [LogIndex: StoredWAL] = [:]
     }
@@ -42,10 +43,15 @@ final class GroupHistory {
     /// `older` are the groups with lower IDs, among which is a split shard's parent.
     init(_ group: GroupID, _ findings: Findings, older: [GroupHistory]) throws {
         clock = WallClock(findings.marks)
-        log = CommittedLog(
-            group, logs: findings.logs,
-            proofs: findings.marks.map { ($0.term, $0.index) }
-                + findings.snapshots.values.map { ($0.term, $0.index) })
+        var proofs =
+            findings.marks.map { (term: $0.term, index: $0.index) }
+            + findings.snapshots.values.map { (term: $0.term, index: $0.index) }
+        // A later committed entry shows that the majority's logs are damaged or outdated.
+        let quorum = QuorumEnd(findings.witnesses).flatMap { end in
+            proofs.allSatisfy { ($0.term, $0.index) <= (end.term, end.index) } ? end : nil
+        }
+        if let quorum { proofs.append((quorum.term, quorum.index)) }
+        log = CommittedLog(group, logs: findings.logs, proofs: proofs)
         if group.isChild {
             // A split records the child's first state as a snapshot, which may never get a file.
             if let first = findings.snapshots.keys.min() { try findBirth(at: first, in: older) }
@@ -62,7 +68,7 @@ final class GroupHistory {
                     source: .snapshot(snapshot, wal)))
         }
         bases.sort { $0.index < $1.index }
-        try findPeriods(findings.marks)
+        try findPeriods(findings.marks, quorum)
     }
 
     var group: GroupID { log.group }
@@ -110,7 +116,7 @@ final class GroupHistory {
         }
     }
 
-    private func findPeriods(_ marks: [CommitMark]) throws {
+    private func findPeriods(_ marks: [CommitMark], _ quorum: QuorumEnd?) throws {
         for base in bases where periods.last?.indexes.contains(base.index) != true {
             let end = log.end(after: base.index)
             // The next entry could have the same stamp.
@@ -118,6 +124,7 @@ final class GroupHistory {
             for mark in marks where mark.index <= end {
                 time = max(time, clock.time(of: mark.time, in: mark.term))
             }
+            if let quorum, quorum.index <= end { time = max(time, quorum.time) }
             guard time >= base.time else { continue }
             periods.append(Period(indexes: base.index...end, times: base.time...time))
         }

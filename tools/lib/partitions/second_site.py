@@ -91,8 +91,8 @@ class Drill:
         self._promote()
         self._measure(before, replicated_count, lost_token)
         after = Writer(STANDBY, NEW_PASSWORD, "after")
-        self._test_fence()
         self._retrieve(before)
+        self._test_fence()
         self._return(after)
         return self._outcome
 
