@@ -159,6 +159,17 @@ struct ConfigCommand {
         return values.map { ParameterValue($0.0, $0.1) }
     }
 
+    /// Refuses a parameter unless the cluster has its feature version, or is about to rise to it.
+    private func require(_ featureVersion: UInt16, for parameter: Parameter) throws(CommandError) {
+        guard
+            cluster.metadata.featureVersion >= featureVersion
+                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
+        else {
+            throw .config(
+                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
+        }
+    }
+
     /// Refuses a new zone or user that doesn't exist, because a typo would silently have no effect.
     private func checkNames(
         _ parameter: Parameter, _ value: String, present: String, users: UserTable
@@ -167,14 +178,7 @@ struct ConfigCommand {
         guard isOfZones || parameter.name == ParameterTable.staleUsers.name, !value.isEmpty else {
             return
         }
-        let featureVersion = FeatureVersion.proximity
-        guard
-            cluster.metadata.featureVersion >= featureVersion
-                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
-        else {
-            throw .config(
-                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
-        }
+        try require(FeatureVersion.proximity, for: parameter)
         if isOfZones {
             let known =
                 cluster.metadata.nodes.values.map(\.labels.zone) + cluster.metadata.leaderZones
@@ -198,19 +202,11 @@ struct ConfigCommand {
     private func key(toStore value: String, of parameter: Parameter) throws(CommandError) -> String
     {
         guard parameter.name == ParameterTable.minReplicas.name else { return parameter.storedName }
-        let (key, featureVersion) = (
-            ParameterTable.minReplicasKey, FeatureVersion.clusterWideControls
-        )
+        let key = ParameterTable.minReplicasKey
         if value == parameter.standard {
             return cluster.metadata.parameters[key] == nil ? parameter.name : key
         }
-        guard
-            cluster.metadata.featureVersion >= featureVersion
-                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
-        else {
-            throw .config(
-                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
-        }
+        try require(FeatureVersion.clusterWideControls, for: parameter)
         return key
     }
 
@@ -228,14 +224,7 @@ struct ConfigCommand {
 
     /// Refuses a durability that an older leader would ignore, or that this node's setting rules out.
     private func checkDurability(_ parameter: Parameter, _ value: String) throws(CommandError) {
-        let featureVersion = FeatureVersion.periodicDatabases
-        guard
-            cluster.metadata.featureVersion >= featureVersion
-                || cluster.allKnow(featureVersion) && cluster.mayRise(to: featureVersion)
-        else {
-            throw .config(
-                parameter.name, cluster.featureVersionText(featureVersion, for: parameter.name))
-        }
+        try require(FeatureVersion.periodicDatabases, for: parameter)
         let rules: DurabilityRules
         do throws(EvictionRules.Failure) {
             rules = try DurabilityRules(value, zero: cluster.plainDatabaseZero)

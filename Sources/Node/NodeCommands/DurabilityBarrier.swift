@@ -14,8 +14,14 @@ struct DurabilityBarrier {
         let startedAt: Instant
         /// The encoded ``ShardDurability`` of metadata that has the change.
         var durability: [UInt8] = []
-        /// By shard: `false` while it is being asked, `true` once it has confirmed.
-        var asked = SortedMap<GroupID, Bool>()
+        let periodic: DatabaseMask
+        var asked = SortedMap<GroupID, Answer>()
+    }
+
+    private enum Answer: Equatable {
+        case pending
+        /// The periodic databases that the shard has after the request.
+        case logged(DatabaseMask)
     }
 
     private static let timeoutMilliseconds = 5000
@@ -31,7 +37,7 @@ struct DurabilityBarrier {
         _ number: UInt64, for ticket: ReplyTicket, now: Instant, _ cluster: borrowing ClusterView
     ) {
         assert(waits[number] == nil, "change \(number) waits twice")
-        var wait = Wait(ticket: ticket, startedAt: now)
+        var wait = Wait(ticket: ticket, startedAt: now, periodic: cluster.periodicDatabases)
         ShardDurability(periodic: cluster.periodicDatabases, epoch: cluster.metadata.epoch)
             .encode(into: &wait.durability)
         waits[number] = wait
@@ -40,7 +46,13 @@ struct DurabilityBarrier {
     /// Asks the shards that haven't confirmed the change, and answers the clients whose wait is over.
     mutating func advance(now: Instant, _ services: inout LoopServices) -> CourierWork {
         for (number, wait) in waits {
-            let missing = services.cluster.metadata.shards.keys.filter { wait.asked[$0] != true }
+            // A shard keeps a setting of a higher epoch: a later change, or one that a forced recovery took from the metadata.
+            let confirming: [Answer?] = [
+                .logged(wait.periodic), .logged(services.cluster.periodicDatabases),
+            ]
+            let missing = services.cluster.metadata.shards.keys.filter {
+                !confirming.contains(wait.asked[$0])
+            }
             guard let first = missing.first else {
                 waits[number] = nil
                 let reply = services.connections.beginReply(wait.ticket)
@@ -58,10 +70,10 @@ struct DurabilityBarrier {
             }
             for group in missing where wait.asked[group] == nil {
                 guard let slot = services.cluster.metadata.slots(of: group).first?.lowerBound else {
-                    waits[number]?.asked[group] = true
+                    waits[number]?.asked[group] = .logged(wait.periodic)
                     continue
                 }
-                waits[number]?.asked[group] = false
+                waits[number]?.asked[group] = .pending
                 courier.send(
                     [DurabilityRequest.words(wait.durability)],
                     to: KeyLocation(slot: SlotID(slot), database: .sharded),
@@ -75,7 +87,8 @@ struct DurabilityBarrier {
         -> CourierWork
     {
         if let (call, answers) = courier.takeAnswers(of: carrier, &services) {
-            waits[call.wait]?.asked[call.group] = answers.first?.bytes == nil ? nil : true
+            let periodic = (answers.first?.bytes).flatMap { DatabaseMask(decoding: $0.span) }
+            waits[call.wait]?.asked[call.group] = periodic.map(Answer.logged)
         }
         return courier.takeWork()
     }
