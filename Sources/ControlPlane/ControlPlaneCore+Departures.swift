@@ -55,6 +55,10 @@ extension ControlPlaneCore {
         forOneOf commands: [MetadataCommand], unless objection: String?,
         into effects: inout [ControlPlaneEffect]
     ) -> String? {
+        guard metadata.isCreated else {
+            return
+                "this node has not received the cluster's metadata yet: try again, or ask another node"
+        }
         var refusal: String?
         for command in commands where command.featureVersion <= metadata.featureVersion {
             var copy = metadata
