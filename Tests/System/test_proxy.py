@@ -311,3 +311,21 @@ def test_stale_metadata_stops_the_service_until_a_quorum_returns():
         nodes.resume(2)
         proxy.wait_for()
         assert client_of(proxy).get("key") == "1"
+
+
+def test_a_pipeline_of_spread_keys_does_not_outlive_the_service():
+    with harness.cluster(2, (*SMALL, proxies.SECRET)) as nodes, proxies.running(nodes, "proxy.timeout=2s") as proxy:
+        assert run("spread", f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--add", "cache:").returncode == 0
+        with proxy.connect() as client:
+            assert client.run("SET", "cache:first", 1) == OK
+            nodes.pause(2)
+            # Each of them waits 5 s for a leader.
+            client.socket.sendall(b"".join(harness.request(["MSET", f"cache:{number}", "1", f"cache:-{number}", "1", "home", "1"])
+                                           for number in range(100)))
+            client.socket.settimeout(60)
+            replies = b""
+            with contextlib.suppress(ConnectionResetError):
+                while replies.count(b"\n") < 10 and (data := client.socket.recv(1 << 16)):
+                    replies += data
+            assert replies.count(b"\n") < 10
+        nodes.resume(2)

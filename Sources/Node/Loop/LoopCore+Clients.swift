@@ -95,6 +95,11 @@ extension LoopCore {
         return true
     }
 
+    /// Closes a client's connection at once, unless it is gone.
+    package mutating func dropClient(_ id: ConnectionID, now: Moment) {
+        if let index = services.connections.session(id) { drop(index, now: now) }
+    }
+
     /// The node is about to stop, and reads nothing more from the client.
     package mutating func stopReading(from id: ConnectionID, now: Moment) {
         if let index = services.connections.session(id) { endInput(of: index, now: now) }

@@ -25,6 +25,8 @@ final class ProxyShell {
     private var listener: TCPListener?
     private var unixListener: TCPListener?
     private var held: [HeldClient] = []
+    /// Disconnected clients that are still owed replies, by deadline.
+    private var departing: [(clients: [ConnectionID], deadline: Instant)] = []
     private var failures = FailureLog()
 
     init(shell: LoopShell) {
@@ -59,6 +61,11 @@ final class ProxyShell {
 
     func tick(now: Instant) {
         core.tick(now: now, into: &effects)
+        while let first = departing.first, now >= first.deadline {
+            departing.removeFirst()
+            shell.needsEndOfTurn = true
+            for id in first.clients { shell.core.dropClient(id, now: shell.eventTime()) }
+        }
         while let first = held.first,
             core.isServing || now.milliseconds(since: first.since) >= Self.holdMilliseconds
         {
@@ -154,9 +161,13 @@ final class ProxyShell {
         socket.refuse("-LOADING \(obstacle)\r\n")
     }
 
-    /// Closes each connection once its requests so far are answered.
+    /// Closes each connection once its requests so far are answered, or after another `proxy.timeout`: the requests of a pipeline
+    /// may wait for a leader one after the other.
     private func disconnectClients(now: Moment) {
         shell.needsEndOfTurn = true
+        let timeout = shell.context.configuration.settings.proxyTimeoutMilliseconds
+        departing.append(
+            (shell.clients.compactMap { $0?.id }, now.boot.advanced(milliseconds: timeout)))
         for case let client? in shell.clients where !client.isHalfClosed {
             client.connection.onReceive = { _, _ in }
             client.connection.onEndOfInput = nil
