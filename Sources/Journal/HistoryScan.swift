@@ -90,6 +90,10 @@ package struct HistoryScan {
             offset = batch.header.end
             previous = SegmentLink(sequence: sequence, id: header.id, end: offset)
         }
+        // Corruption, not a torn write: the logs don't end where they seem to.
+        if reader.headers(after: offset).contains(where: { $0.syncedThrough > offset }) {
+            states = SortedMap()
+        }
     }
 
     private mutating func begin(_ header: SegmentHeader) {
@@ -121,14 +125,15 @@ package struct HistoryScan {
             return
         }
         let stored = try StoredRecord(head, body: record.body, of: bytes)
+        let base = states[group]?.baseIndex
         follow(stored, of: group)
         switch stored {
         case .checkpoint(_, let state):
             if let snapshot = state.snapshot { note(snapshot, of: group) }
         case .logged(.snapshot(_, let snapshot), let keepsLog):
             note(snapshot, of: group)
-            // An installed snapshot says nothing about the entries that it replaces.
-            if !keepsLog { close(group) }
+            // An installed snapshot says nothing about the entries that it replaces. A split's child records its first one twice.
+            if !keepsLog, snapshot.index > base ?? .zero { close(group) }
         case .logged(.truncation(_, let last), _): open[group]?.truncate(after: last)
         case .logged(.groupCreated, _), .logged(.groupRemoved, _), .logged(.quarantined, _):
             close(group)

@@ -42,6 +42,12 @@ struct PointInTimeCommand: ParsableCommand {
         completion: .file())
     var out: String?
 
+    @Flag(
+        help:
+            "The nodes had stopped or crashed before their directories were read or copied: also recover their last second. Needs a majority of each shard's replicas."
+    )
+    var stopped = false
+
     @Flag(help: "Suppress progress output.")
     var quiet = false
 
@@ -52,14 +58,21 @@ struct PointInTimeCommand: ParsableCommand {
                 "expected a data directory. 'martlet recover' makes a backup of an earlier state and changes nothing; "
                     + "after a permanent loss of quorum, see 'martlet cluster recover'")
         }
-        let now = Int64(Date().timeIntervalSince1970 * 1000)
+        let now = Self.wallMilliseconds
         let requested = try requestedPoint(now: now)
         // Otherwise a flush of a moment ago would be missed, and an older one taken for the latest.
-        if requested == nil { ClusterHistory.wait(for: now, in: directories) }
+        if requested == nil || stopped { ClusterHistory.wait(for: now, in: directories) }
         let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
             "scanned \(sizeText(byteCount)) of WAL"
         }
-        let history = try ClusterHistory(directories: directories, now: now, report: report)
+        let history = try ClusterHistory(
+            directories: directories, areStopped: stopped, report: report)
+        // A mark in the future stems from another machine's clock.
+        let hasRunningNode =
+            history.lastMarkTime >= now && history.lastMarkTime <= Self.wallMilliseconds + 1000
+        guard !stopped || !hasRunningNode else {
+            throw CommandFailure(.usage, "--stopped was given, but a node is still running")
+        }
         for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
         guard
             let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })
@@ -68,6 +81,14 @@ struct PointInTimeCommand: ParsableCommand {
         }
         guard let out else { return try list(history) }
         guard requested == nil, beforeFlush != nil else {
+            if requested == nil, !stopped, case .time(let time) = point, time < now,
+                history.lastEntryTime > time
+            {
+                Console.error(
+                    "martlet: warning: the logs have later entries, until \(timestampText(history.lastEntryTime)). "
+                        + "If the nodes had stopped before these directories were read or copied, --stopped recovers them"
+                )
+            }
             return try recover(history, at: point, to: out)
         }
         guard let flush = try history.flushes().last else {
@@ -78,6 +99,8 @@ struct PointInTimeCommand: ParsableCommand {
             "the latest flush outside scripts: \(flush.action) at \(timestampText(flush.time))")
         try recover(history, at: .beforeFlush(flush.time, flush.database), to: out)
     }
+
+    private static var wallMilliseconds: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
     private static let scriptAdvice =
         "For a flush in a script, take the recovery point from the log of the shard's leader."

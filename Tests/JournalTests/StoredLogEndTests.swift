@@ -28,33 +28,63 @@ import Testing
         expect(endCount, above: 10)
     }
 
-    @Test("have the last configuration that was not truncated") func configuration() throws {
-        func voters(_ count: UInt64) -> Configuration {
-            Configuration(
-                voters: (1...count).map { Member(replica: ReplicaID($0), node: NodeID($0)) })
-        }
-        func change(at index: UInt64, to count: UInt64) -> WALRecord {
-            var payload: [UInt8] = []
-            voters(count).encode(into: &payload)
-            let entry = LogEntry(
-                term: Term(1), index: LogIndex(index), kind: .configuration, stamp: 7,
-                payload: payload)
-            return .entry(GroupID(1), entry)
-        }
+    private let group = GroupID(1)
+
+    private func voters(_ count: UInt64) -> Configuration {
+        Configuration(voters: (1...count).map { Member(replica: ReplicaID($0), node: NodeID($0)) })
+    }
+
+    private func change(at index: UInt64, to count: UInt64) -> WALRecord {
+        var payload: [UInt8] = []
+        voters(count).encode(into: &payload)
+        let entry = LogEntry(
+            term: Term(1), index: LogIndex(index), kind: .configuration, stamp: 7, payload: payload)
+        return .entry(group, entry)
+    }
+
+    /// Scans a segment with the group's creation and a batch for each record, after flipping a bit in the batch of record `corrupt`.
+    private func ends(_ records: [WALRecord], corrupt: Int? = nil) throws -> [StoredLogEnd] {
         let now = Moment(boot: .zero, wallMilliseconds: 1)
         var wal = try WriteAheadLog.recover(
             from: MemoryDisk(seed: 1), settings: WALSettings(segmentByteCount: 4096), bootID: 1,
             seed: 1, now: now
         ).wal
-        for record: WALRecord in [
-            .groupCreated(GroupID(1), ReplicaID(1), voters(1)), change(at: 1, to: 3),
-            change(at: 2, to: 5), .truncation(GroupID(1), after: LogIndex(1)),
-        ] { wal.append(record) }
-        var (requests, scan) = ([DiskRequest](), HistoryScan())
-        _ = wal.flushMakingFiles(now: now, into: &requests)
-        for case .write(let sequence, 0, let bytes, _) in requests {
-            try scan.read(sequence, bytes: bytes)
+        var segment: [UInt8] = []
+        let created = WALRecord.groupCreated(group, ReplicaID(1), voters(1))
+        for (number, record) in zip((-1)..., [created] + records) {
+            wal.append(record)
+            var requests: [DiskRequest] = []
+            _ = wal.flushMakingFiles(now: now, into: &requests)
+            for case .write(_, _, let bytes, _) in requests { segment += bytes }
+            if number == corrupt { segment[segment.count - 16] ^= 1 }
+            while !requests.isEmpty {
+                requests.removeFirst()
+                wal.completed(into: &requests)
+            }
         }
-        expect(scan.ends.map(\.end.configuration), equals: [voters(3)])
+        var scan = HistoryScan()
+        try scan.read(1, bytes: segment)
+        return scan.ends.map(\.end)
+    }
+
+    @Test("have the last configuration that was not truncated") func configuration() throws {
+        let found = try ends([
+            change(at: 1, to: 3), change(at: 2, to: 5), .truncation(group, after: LogIndex(1)),
+        ])
+        expect(found.map(\.configuration), equals: [voters(3)])
+    }
+
+    @Test("survive the repeated first snapshot of a split's child") func repeated() throws {
+        let birth = WALRecord.snapshot(
+            group,
+            SnapshotMetadata(index: LogIndex(9), term: Term(1), configuration: voters(3), stamp: 7))
+        let found = try ends([birth, change(at: 10, to: 3), birth, change(at: 11, to: 3)])
+        expect(found.map(\.index), equals: [LogIndex(11)])
+    }
+
+    @Test("precede a torn batch, and are unknown after a corrupt one") func damage() throws {
+        let records = [change(at: 1, to: 3), change(at: 2, to: 3), change(at: 3, to: 3)]
+        expect(try ends(records, corrupt: 2).map(\.index), equals: [LogIndex(2)])
+        expect(try ends(records, corrupt: 1), equals: [])
     }
 }

@@ -204,13 +204,14 @@ def test_the_latest_state_of_a_crashed_leader(past, restored):
     assert strings(restored(past.crashed, "--to", "latest")) == past.states["start"][1]
 
 
-@pytest.mark.parametrize(("size", "given"), [(1, 1), (3, 2), (3, 3)])
-def test_the_disks_of_a_crashed_majority_have_every_acknowledged_write(size, given, restored):
-    with harness.cluster(size, (*SMALL[:3], *RETAINED, *harness.CALM, SHARDED, "cluster.shards=3")) as nodes:
+@pytest.mark.parametrize(("size", "given"), [(1, 1), (3, 2), (5, 5)])
+def test_the_disks_of_a_crashed_majority_have_every_acknowledged_write(size, given, restored, tmp_path):
+    settings = (*SMALL[:3], *RETAINED, *harness.CALM, SHARDED, "cluster.shards=5", "cluster.shards-per-node=0", "node.loops=2")
+    with harness.cluster(size, settings) as nodes:
         client, numbers = client_of(nodes, 1), range(1, given + 1)
+        directories = [data(nodes, number) for number in numbers]
         moment = point(client)
-        for number in numbers:
-            wait_reaches(moment, data(nodes, number))
+        wait_until(lambda: any(end > moment for _, end in periods(*directories)), 20, "all shards have marks")
         if given < size:
             nodes.kill(size)
             wait_until(lambda: sum(nodes.slots_led_by(number) for number in numbers) == 16384, 30, "two nodes lead")
@@ -222,7 +223,60 @@ def test_the_disks_of_a_crashed_majority_have_every_acknowledged_write(size, giv
             os.kill(nodes.nodes[number - 1]["pid"], signal.SIGSTOP)
         for number in numbers:
             nodes.kill(number)
-        assert strings(restored(*(data(nodes, number) for number in numbers), "--to", "latest")) == written
+        assert strings(restored(*directories, "--to", "latest", "--stopped")) == written
+        # Without the marks of the last writes, as after any crash.
+        for directory in directories:
+            (directory / "commit-marks").unlink()
+        assert strings(restored(*directories, "--to", "latest", "--stopped")) == written
+
+
+def test_a_minority_does_not_vouch_for_its_last_entries(past, restored, tmp_path):
+    assert "--stopped recovers them" in martlet("recover", past.crashed, "--to", "latest", "--out", tmp_path / "out")
+    assert "lack a majority of intact logs" in martlet("recover", past.crashed, "--stopped")
+    assert strings(restored(past.crashed, "--to", "latest", "--stopped")) == past.states["start"][1]
+
+
+def test_writes_after_a_forced_recovery_that_tore_transactions(tmp_path):
+    names = [f"cache:{number}" for number in range(40)]
+    with harness.cluster(2, (*SMALL[1:3], *RETAINED, *harness.CALM, "journal.segment-size=4mb", "cluster.shards=4",
+                             "cluster.shards-per-node=0", "cluster.balance=false", "node.loops=2")) as nodes:
+        martlet("spread", f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--add", "cache:")
+        client = client_of(nodes, 1)
+        client.mset(dict.fromkeys(names, "old"))
+        # This WAL has the home shard, and will forget the transactions that the owners in the other one have committed.
+        wal = data(nodes) / "journal-1"
+        nodes.pause(1)
+        shutil.copytree(wal, tmp_path / "wal")
+        shutil.copy(data(nodes) / "commit-marks", tmp_path)
+        nodes.resume(1)
+        # More entries than the home shard will log afterwards.
+        for number in range(100):
+            transaction = client.pipeline()
+            for name in names:
+                transaction.set(name, number)
+            transaction.execute()
+        client.mget(names)
+        for number in (2, 1):
+            nodes.kill(number)
+        shutil.rmtree(wal)
+        shutil.copytree(tmp_path / "wal", wal)
+        shutil.copy(tmp_path / "commit-marks", data(nodes))
+        nodes.restart(1)
+        force = [MARTLET, "cluster", "recover", "--yes", f"--connect=127.0.0.1:{nodes.nodes[0]['admin_port']}"]
+        wait_until(lambda: subprocess.run(force, capture_output=True, timeout=120).returncode == 0, 60, "the recovery is accepted")
+        with RawClient("127.0.0.1", nodes.nodes[0]["plain_port"], 60) as writer:
+            for name in names:
+                wait_until(lambda name=name: writer.run("SET", name, "new") == b"+OK\r\n", 60, f"{name} is written")
+        nodes.kill(1)
+        martlet("recover", data(nodes), "--to", "latest", "--stopped", "--out", tmp_path / "backup")
+    with harness.cluster(1, SMALL) as target:
+        martlet("restore", tmp_path / "backup", f"--connect=127.0.0.1:{target.nodes[0]['cluster_port']}")
+        assert client_of(target, 1).mget(names) == ["new"] * len(names)
+
+
+def test_a_running_node_is_not_taken_for_stopped():
+    with harness.cluster(1, (*SMALL, *RETAINED)) as nodes:
+        wait_until(lambda: "is still running" in martlet("recover", data(nodes), "--stopped", status=None), 20, "the option is refused")
 
 
 def test_corruption_is_reported_and_another_node_fills_the_gap(past, restored, tmp_path):

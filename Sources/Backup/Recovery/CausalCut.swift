@@ -21,6 +21,8 @@ struct CausalCut {
     /// Lacks the shards whose split was excluded.
     private var ranges: [GroupID: ClosedRange<LogIndex>] = [:]
     private var steps: [GroupID: [LoanFinder.Step]] = [:]
+    /// Each shard's last entry before a forced recovery. The causes that it has lost are in no cut, so their effects stay.
+    private var floors: [GroupID: LogIndex] = [:]
     private var dependencies: [(effect: Entry, cause: Entry)] = []
 
     init(_ plan: RecoveryPlan, home: GroupID, hasHadRules: Bool) throws {
@@ -29,6 +31,7 @@ struct CausalCut {
         }
         (self.home, histories) = (home, cuts.map(\.history))
         var recent: GroupID?
+        var forcedAt: Int64?
         for (history, index) in cuts {
             let (group, log, clock) = (history.group, history.log, history.clock)
             guard let period = history.periods.last(where: { $0.indexes.contains(index) }) else {
@@ -41,7 +44,12 @@ struct CausalCut {
             }
             var finder = LoanFinder()
             try log.read(after: bounds[0], through: bounds[1]) { entries in
-                for entry in entries { finder.read(entry) }
+                for entry in entries {
+                    finder.read(entry)
+                    if entry.beginsForcedTerm, entry.index <= index {
+                        forcedAt = max(forcedAt ?? 0, clock.time(of: entry))
+                    }
+                }
             }
             steps[group] = finder.steps
             if period.indexes.lowerBound != history.birth?.index ?? .zero,
@@ -51,6 +59,11 @@ struct CausalCut {
             }
         }
         if let recent, steps.values.contains(where: { !$0.isEmpty }) { throw Self.tooEarly(recent) }
+        for history in histories {
+            guard let forcedAt, let range = ranges[history.group] else { continue }
+            floors[history.group] = try history.log.lastIndex(
+                until: forcedAt, by: history.clock, in: range)
+        }
         findDependencies()
         try exclude([])
     }
@@ -97,6 +110,7 @@ struct CausalCut {
             }
             if lacksCause { early.append(Entry(group: home, index: step.index)) }
         }
+        early = early.filter(isExcludable)
         try exclude(early)
         return early.isEmpty
     }
@@ -146,13 +160,17 @@ struct CausalCut {
                 else { continue }
                 ranges[history.group] = nil
             }
-            entries = dependencies.filter { includes($0.effect) && !includes($0.cause) }.map(
+            entries = dependencies.filter { isExcludable($0.effect) && !includes($0.cause) }.map(
                 \.effect)
         } while !entries.isEmpty
     }
 
     private func includes(_ entry: Entry) -> Bool {
         ranges[entry.group].map { entry.index <= $0.upperBound } ?? false
+    }
+
+    private func isExcludable(_ entry: Entry) -> Bool {
+        includes(entry) && entry.index > floors[entry.group] ?? .zero
     }
 
     private func includedSteps(of group: GroupID) -> [LoanFinder.Step] {

@@ -6,23 +6,12 @@ import Topology
 
 /// The history that some data directories of one cluster hold together.
 package final class ClusterHistory {
-    /// The newest records of one data directory.
-    private struct NodeRecords {
-        let marks: [CommitMark]
-        let ends: [(group: GroupID, end: StoredLogEnd)]
-
-        /// The wall time of the last mark or entry.
-        func lastActivity(by clocks: [GroupID: WallClock]) -> Int64 {
-            let stamps =
-                marks.map { (group: $0.group, stamp: $0.time, term: $0.term) }
-                + ends.map { (group: $0.group, stamp: $0.end.stamp, term: $0.end.term) }
-            return stamps.compactMap { clocks[$0.group]?.time(of: $0.stamp, in: $0.term) }.max()
-                ?? 0
-        }
-    }
-
     /// Findings that may explain why a time is out of reach.
     package private(set) var warnings: [String] = []
+    /// The wall time of the newest entry in any log, committed or not.
+    package private(set) var lastEntryTime: Int64 = 0
+    /// The wall time of the newest commit mark, which advances while its node runs.
+    package private(set) var lastMarkTime: Int64 = 0
     /// Ascending, so the metadata comes first and parents precede their children.
     private(set) var groups = SortedMap<GroupID, GroupHistory>()
     /// When the metadata first names each shard.
@@ -50,8 +39,11 @@ package final class ClusterHistory {
 
     /// Reads the directories, without locking or changing them. `report` gets the bytes read so far.
     ///
-    /// `now` is a wall time before the call: a running node may write to a WAL that has already been read.
-    package init(directories: [String], now: Int64, report: (Int) -> Void) throws(BackupFailure) {
+    /// `areStopped` promises that no node wrote to its directory after that was read or copied. The files can't tell: the copy of
+    /// a running node looks like a crashed one, although its WALs end at different times.
+    package init(directories: [String], areStopped: Bool, report: (Int) -> Void)
+        throws(BackupFailure)
+    {
         try recovering {
             let clusters = try directories.map(Self.cluster)
             if let other = clusters.firstIndex(where: { $0 != clusters[0] }) {
@@ -60,28 +52,29 @@ package final class ClusterHistory {
             }
             var findings: [GroupID: GroupHistory.Findings] = [:]
             var byteCount = 0
-            let nodes = try directories.map { directory in
+            for directory in directories {
                 try read(directory, into: &findings) {
                     byteCount += $0
                     report(byteCount)
                 }
             }
-            let clocks = findings.mapValues { WallClock($0.marks) }
-            // Without marks, stamps can't be converted to wall time.
-            for node in nodes where !node.marks.isEmpty {
-                let ranUntil = min(now, node.lastActivity(by: clocks))
-                for (group, end) in node.ends {
-                    findings[group, default: .init()].witnesses.append(
-                        QuorumEnd.Witness(end: end, ranUntil: ranUntil))
-                }
-            }
-            let metadata = try GroupHistory(.metadata, findings[.metadata] ?? .init(), older: [])
+            lastEntryTime = findings.values.compactMap(\.lastEntryTime).max() ?? 0
+            lastMarkTime = findings.values.compactMap(\.lastMarkTime).max() ?? 0
+            let stoppedAt = areStopped ? max(lastEntryTime, lastMarkTime) : nil
+            let metadata = try GroupHistory(
+                .metadata, findings[.metadata] ?? .init(), older: [], stoppedAt: stoppedAt)
             groups[.metadata] = metadata
             try findShards(in: metadata)
             for group in plannedAt.keys.sorted() {
                 let history = try GroupHistory(
-                    group, findings[group] ?? .init(), older: groups.values)
+                    group, findings[group] ?? .init(), older: groups.values, stoppedAt: stoppedAt)
                 groups[group] = history
+            }
+            let partial = groups.values.filter { !$0.isComplete }.map(\.group)
+            if areStopped, !partial.isEmpty {
+                warnings.append(
+                    "these directories lack a majority of intact logs of \(Self.names(of: partial)), "
+                        + "so the last writes may be missing: add those of other nodes")
             }
         }
     }
@@ -213,11 +206,11 @@ package final class ClusterHistory {
     private func read(
         _ directory: String, into findings: inout [GroupID: GroupHistory.Findings],
         report: (Int) -> Void
-    ) throws -> NodeRecords {
+    ) throws {
         // Before the log, so that a running node has written the entries that they name.
-        let marks = try marks(in: directory)
-        for mark in marks { findings[mark.group, default: .init()].marks.append(mark) }
-        var ends: [(group: GroupID, end: StoredLogEnd)] = []
+        for mark in try marks(in: directory) {
+            findings[mark.group, default: .init()].marks.append(mark)
+        }
         let prefix = "journal-"
         for name in try FileSystem.names(in: directory)
         where name.hasPrefix(prefix) && Int(name.dropFirst(prefix.count)) != nil {
@@ -226,7 +219,7 @@ package final class ClusterHistory {
             warnings += scan.corruptSegments.map {
                 "\(WALFile.segment($0)) of \(wal.path) is corrupt or incomplete"
             }
-            ends += scan.ends
+            for (group, end) in scan.ends { findings[group, default: .init()].ends.append(end) }
             for log in scan.logs {
                 findings[log.group, default: .init()].logs.append(
                     log.pages.map { CommittedLog.Page(wal: wal, page: $0) })
@@ -240,7 +233,6 @@ package final class ClusterHistory {
                 findings[group, default: .init()].files[index] = wal
             }
         }
-        return NodeRecords(marks: marks, ends: ends)
     }
 
     private func marks(in directory: String) throws -> [CommitMark] {

@@ -8,9 +8,21 @@ final class GroupHistory {
     struct Findings {
         var logs: [[CommittedLog.Page]] = []
         var marks: [CommitMark] = []
-        var witnesses: [QuorumEnd.Witness] = []
+        var ends: [StoredLogEnd] = []
         var snapshots: [LogIndex: SnapshotMetadata] = [:]
         var files: [LogIndex: StoredWAL] = [:]
+
+        /// The wall time of the newest mark.
+        var lastMarkTime: Int64? {
+            let clock = WallClock(marks)
+            return marks.map { clock.time(of: $0.time, in: $0.term) }.max()
+        }
+
+        /// The wall time of the newest entry, committed or not.
+        var lastEntryTime: Int64? {
+            let clock = WallClock(marks)
+            return ends.map { clock.time(of: $0.stamp, in: $0.term) }.max()
+        }
     }
 
     /// A state from which replay can start.
@@ -38,16 +50,19 @@ final class GroupHistory {
     /// The entry that split this shard off, if the parent's log still has it.
     private(set) var birth: (parent: GroupID, index: LogIndex, time: Int64)?
     private(set) var periods: [Period] = []
+    /// Whether the last period has every committed entry, by a ``QuorumEnd``.
+    private(set) var isComplete = false
     private var bases: [Base] = []
 
-    /// `older` are the groups with lower IDs, among which is a split shard's parent.
-    init(_ group: GroupID, _ findings: Findings, older: [GroupHistory]) throws {
+    /// `older` are the groups with lower IDs, among which is a split shard's parent. `stoppedAt` is set if no node wrote to its
+    /// directory after that was read or copied.
+    init(_ group: GroupID, _ findings: Findings, older: [GroupHistory], stoppedAt: Int64?) throws {
         clock = WallClock(findings.marks)
         var proofs =
             findings.marks.map { (term: $0.term, index: $0.index) }
             + findings.snapshots.values.map { (term: $0.term, index: $0.index) }
         // A later committed entry shows that the majority's logs are damaged or outdated.
-        let quorum = QuorumEnd(findings.witnesses).flatMap { end in
+        let quorum = QuorumEnd(stoppedAt == nil ? [] : findings.ends).flatMap { end in
             proofs.allSatisfy { ($0.term, $0.index) <= (end.term, end.index) } ? end : nil
         }
         if let quorum { proofs.append((quorum.term, quorum.index)) }
@@ -68,7 +83,7 @@ final class GroupHistory {
                     source: .snapshot(snapshot, wal)))
         }
         bases.sort { $0.index < $1.index }
-        try findPeriods(findings.marks, quorum)
+        try findPeriods(findings.marks, quorum, stoppedAt: stoppedAt)
     }
 
     var group: GroupID { log.group }
@@ -116,7 +131,8 @@ final class GroupHistory {
         }
     }
 
-    private func findPeriods(_ marks: [CommitMark], _ quorum: QuorumEnd?) throws {
+    private func findPeriods(_ marks: [CommitMark], _ quorum: QuorumEnd?, stoppedAt: Int64?) throws
+    {
         for base in bases where periods.last?.indexes.contains(base.index) != true {
             let end = log.end(after: base.index)
             // The next entry could have the same stamp.
@@ -124,7 +140,9 @@ final class GroupHistory {
             for mark in marks where mark.index <= end {
                 time = max(time, clock.time(of: mark.time, in: mark.term))
             }
-            if let quorum, quorum.index <= end { time = max(time, quorum.time) }
+            if let quorum, let stoppedAt, quorum.index <= end {
+                (time, isComplete) = (max(time, stoppedAt), true)
+            }
             guard time >= base.time else { continue }
             periods.append(Period(indexes: base.index...end, times: base.time...time))
         }

@@ -110,7 +110,9 @@ package struct RecoveryPlan {
         func lastIndex(_ offset: Int64) throws -> LogIndex {
             try log.lastIndex(until: time + offset, by: clock, in: period.indexes)
         }
-        var index = try lastIndex(0)
+        // Wall times need not ascend across an election that no mark has followed.
+        let isAtEnd = history.isComplete && time == history.periods.last?.times.upperBound
+        var index = isAtEnd ? period.indexes.upperBound : try lastIndex(0)
         guard history.group != .metadata else { return index }
         // Only a named flush is looked for after the time.
         let end =

@@ -164,7 +164,7 @@ class Drill:
     def _retrieve(self, writer: Writer) -> None:
         """Turns the old site's disks into a backup, and reads that in a node of its own."""
         path = self._world.host(MAIN[0]).path
-        martlet(MAIN[0], "recover", *(self._world.host(node).disk.point / "data" for node in MAIN), "--to", "latest", "--out", path / "old-site")
+        martlet(MAIN[0], "recover", *(self._world.host(node).disk.point / "data" for node in MAIN), "--to", "latest", "--stopped", "--out", path / "old-site")
         [node] = json.loads(martlet(network.CLIENTS, "local", "start", "--nodes", 1, "--dir", path / "scratch", "--json"))["nodes"]
 
         def count() -> int:
