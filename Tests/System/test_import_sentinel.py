@@ -61,7 +61,7 @@ class Deployment:
         return self.add('save ""', "repl-diskless-sync-delay 0", *lines)
 
     def monitor(self, count, password=None):
-        lines = [f"sentinel monitor mymaster 127.0.0.1 {self.primary.port} {count // 2 + 1}", "sentinel down-after-milliseconds mymaster 1500",
+        lines = [f"sentinel monitor mymaster 127.0.0.1 {self.primary.port} {count // 2 + 1}", "sentinel down-after-milliseconds mymaster 60000",
                  "sentinel failover-timeout mymaster 4000", *[f"requirepass {password}"] * bool(password)]
         self.sentinels = [self.add(*lines, arguments=["--sentinel"], password=password) for _ in range(count)]
 
@@ -99,6 +99,8 @@ def test_celery_loses_no_acknowledged_job_when_the_old_primary_stops(deploy, tar
     with LiveImport(old.primary, connect, tmp_path) as running:
         running.expect(FOLLOWS)
         assert running.cut_over(meanwhile=submit) == 0
+    for sentinel in old.sentinels:
+        sentinel.client.sentinel_set("mymaster", "down-after-milliseconds", 1500)
     old.primary.kill()
     wait_until(lambda: all(sentinel.client.sentinel_master("mymaster")["port"] != old.primary.port for sentinel in old.sentinels),
                60, "Sentinel promotes a replica")
@@ -134,7 +136,8 @@ def test_a_replica_that_cannot_be_fenced_fails_the_cutover(deploy, connect, tmp_
     assert status == 0 and old.primary.is_fenced() and first.is_fenced(), text
 
 
-def test_no_cutover_from_a_primary_that_sentinel_has_replaced(deploy, connect):
+@pytest.mark.parametrize("is_late", [False, True])
+def test_no_cutover_from_a_primary_that_sentinel_has_replaced(deploy, connect, is_late):
     old, other = deploy(0), deploy(0)
     other.monitor(1)
     sentinel = other.sentinels[0]
@@ -142,9 +145,15 @@ def test_no_cutover_from_a_primary_that_sentinel_has_replaced(deploy, connect):
     assert status == 64 and "is a sentinel" in text, text
     # Sentinel demotes a replaced primary within seconds, so the test supplies its announcements.
     hello = f"127.0.0.1,{sentinel.port},{'a' * 40},1,mymaster,127.0.0.1,{other.primary.port},1"
+
+    def announce():
+        # The import counts the subscribers after its first 3 s of listening.
+        if not is_late or "cmdstat_pubsub|numsub" in old.primary.client.info("commandstats"):
+            old.primary.client.publish("__sentinel__:hello", hello)
+
     with old.primary.client.pubsub() as subscriber, LiveImport(old.primary, connect, old.directory) as running:
         subscriber.subscribe("__sentinel__:hello")
-        assert running.cut_over(meanwhile=lambda: old.primary.client.publish("__sentinel__:hello", hello)) == 69
+        assert running.cut_over(meanwhile=announce) == 69
     assert f"names another primary: {other.primary.address}" in running.log.read_text()
     assert not old.primary.is_fenced() and not other.primary.is_fenced()
 

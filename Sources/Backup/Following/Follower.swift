@@ -438,8 +438,23 @@ package final class Follower {
         guard try source.server.info("stats")["pubsub_channels"] != "0" else { return [] }
         source.link.use { $0.recentSentinels = [] }
         ClusterCaller.sleep(SourceSentinel.listeningTime)
-        try wait(for: source, toReach: try source.server.place())
-        return source.link.use { $0.recentSentinels }
+        // A stalled sentinel announces itself late, but stays subscribed.
+        let subscribers = try source.server.ask("PUBSUB NUMSUB \(SourceSentinel.helloChannel)")
+        let expectedCount = Int(subscribers.elements?.last?.number ?? 0)
+        let deadline = ContinuousClock.now + SourceSentinel.lateness
+        while true {
+            try wait(for: source, toReach: try source.server.place())
+            let heard = source.link.use { $0.recentSentinels }
+            guard heard.count < expectedCount else { return heard }
+            guard .now < deadline else {
+                tell(
+                    .trouble(
+                        "warning: a sentinel may be unchecked: only \(heard.count) of the \(expectedCount) subscribers of \(SourceSentinel.helloChannel) announced themselves"
+                    ))
+                return heard
+            }
+            ClusterCaller.sleep(.milliseconds(100))
+        }
     }
 
     private func findReplicas(_ sentinels: [SourceSentinel]) throws(BackupFailure)

@@ -15,6 +15,8 @@ struct SourceSentinel: Hashable, Sendable {
     static let helloChannel = "__sentinel__:hello"
     /// Each sentinel announces itself every 2 s.
     static let listeningTime = Duration.seconds(3)
+    /// How much longer a subscriber of ``helloChannel`` gets to announce itself.
+    static let lateness = Duration.seconds(10)
     /// Bounds what an import remembers, since any client can publish on the channel.
     private static let countLimit = 256
 
