@@ -20,8 +20,9 @@ struct DurabilityBarrier {
 
     private enum Answer: Equatable {
         case pending
-        /// The periodic databases that the shard has after the request.
-        case logged(DatabaseMask)
+        case confirmed
+        /// The shard has kept a setting of a higher epoch: a later change, or one that a forced recovery took from the metadata.
+        case kept(DatabaseMask)
     }
 
     private static let timeoutMilliseconds = 5000
@@ -46,12 +47,9 @@ struct DurabilityBarrier {
     /// Asks the shards that haven't confirmed the change, and answers the clients whose wait is over.
     mutating func advance(now: Instant, _ services: inout LoopServices) -> CourierWork {
         for (number, wait) in waits {
-            // A shard keeps a setting of a higher epoch: a later change, or one that a forced recovery took from the metadata.
-            let confirming: [Answer?] = [
-                .logged(wait.periodic), .logged(services.cluster.periodicDatabases),
-            ]
+            let current = Answer.kept(services.cluster.periodicDatabases)
             let missing = services.cluster.metadata.shards.keys.filter {
-                !confirming.contains(wait.asked[$0])
+                wait.asked[$0] != .confirmed && wait.asked[$0] != current
             }
             guard let first = missing.first else {
                 waits[number] = nil
@@ -70,7 +68,7 @@ struct DurabilityBarrier {
             }
             for group in missing where wait.asked[group] == nil {
                 guard let slot = services.cluster.metadata.slots(of: group).first?.lowerBound else {
-                    waits[number]?.asked[group] = .logged(wait.periodic)
+                    waits[number]?.asked[group] = .confirmed
                     continue
                 }
                 waits[number]?.asked[group] = .pending
@@ -88,7 +86,10 @@ struct DurabilityBarrier {
     {
         if let (call, answers) = courier.takeAnswers(of: carrier, &services) {
             let periodic = (answers.first?.bytes).flatMap { DatabaseMask(decoding: $0.span) }
-            waits[call.wait]?.asked[call.group] = periodic.map(Answer.logged)
+            let accepted = [waits[call.wait]?.periodic, services.cluster.periodicDatabases]
+            waits[call.wait]?.asked[call.group] = periodic.map {
+                accepted.contains($0) ? .confirmed : .kept($0)
+            }
         }
         return courier.takeWork()
     }
