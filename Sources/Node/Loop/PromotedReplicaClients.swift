@@ -42,7 +42,12 @@ struct PromotedReplicaClients {
             services.connections.promotesReplicaClients = promotes
             changedAt = now
         }
-        // A hold is never extended, so that repeated stalls starve no client.
+        // The node learns nothing during a further stall. Each one still uses up part of the hold, so that no client starves.
+        if let end = holdEndsAt, let lastTickAt,
+            case let gap = now.milliseconds(since: lastTickAt), gap >= Self.stallMilliseconds
+        {
+            holdEndsAt = end.advanced(milliseconds: gap - Self.stallMilliseconds / 4)
+        }
         detectStall(now: now)
         if let end = holdEndsAt, now >= end { holdEndsAt = nil }
         lastTickAt = promotes ? now : nil
@@ -77,6 +82,7 @@ struct PromotedReplicaClients {
             now.milliseconds(since: lastTickAt) >= Self.stallMilliseconds
         else { return }
         holdEndsAt = now.advanced(milliseconds: Self.holdMilliseconds)
+        self.lastTickAt = now
     }
 
     /// Called for an unknown command. The library's handshake probes for a sentinel, even where it doesn't or may not set its name.
