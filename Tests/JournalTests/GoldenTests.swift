@@ -109,6 +109,7 @@ struct GoldenTests {
                 group,
                 Quarantine(file: .segment(2), offset: 3, byteCount: 4, what: "rot")),
             .lostGroupsSettled,
+            .periodicEntriesFollow(group),
         ]
         let found = try records.map(recordBytes)
         expect(found, equals: GoldenBytes.records)

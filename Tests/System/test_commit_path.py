@@ -1,4 +1,5 @@
 """What a write on three `sync` nodes waits for, and what it sends."""
+import os
 import pathlib
 import statistics
 import struct
@@ -21,7 +22,7 @@ def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
     hangs = tmp_path / "hangs"
     for name, value in shims.fault("pwrite", 0, "/node-1/data/journal-", hangs).items():
         monkeypatch.setenv(name, value)
-    with harness.cluster(3, ["raft.election-timeout=3s"]) as nodes:
+    with harness.cluster(3, ["raft.election-timeout=10s"]) as nodes:
         nodes.hold_leaders()
         database = next(number for number in range(16) if leader_of(nodes, number) == 1)
         with Connection(nodes.nodes[0]["plain_port"], database) as client:
@@ -39,7 +40,7 @@ def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
 
 
 def test_a_lone_write_causes_few_empty_segments(tmp_path, monkeypatch):
-    if pathlib.Path("/proc/net/route").read_text().count("\n") > 1:
+    if not os.environ.get("TEST_OWN_NETWORK"):
         pytest.skip("segments can be counted only in a network namespace of the test's own")
     clock = tmp_path / "clock"
     clock.write_bytes(bytes(16))

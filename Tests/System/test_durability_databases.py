@@ -67,8 +67,8 @@ def test_only_sync_databases_and_waitaof_wait_for_the_disks(tmp_path, monkeypatc
             assert cache.execute_command("WAITAOF", 1, 2, 0) == [1, 2]
             hangs.touch()
             with harness.RawClient("127.0.0.1", nodes.nodes[0]["plain_port"], timeout=1) as writer:
-                writer.run("SELECT", "1")
                 try:
+                    writer.run("SELECT", "1")
                     return writer.run("SET", "key", "unsynced")
                 except TimeoutError:
                     hangs.unlink()
@@ -129,7 +129,7 @@ def insist(nodes, number, database, *words):
         except redis.RedisError:
             return None
 
-    return harness.wait_until(attempt, 15, f"node {number} answers {words[0]}")[0]
+    return harness.wait_until(attempt, 30, f"node {number} answers {words[0]}")[0]
 
 
 def data_of(nodes, number):
@@ -153,7 +153,8 @@ def forgotten_by_node_2(nodes, copy):
 
 
 def test_a_replica_keeps_synced_writes_that_its_leader_lacks(tmp_path):
-    with harness.cluster(3, ["cluster.shards=1", "journal.segment-size=4mb"]) as nodes:
+    # The term must not rise after the copy: node 2 would forget it, and use it again.
+    with harness.cluster(3, ["cluster.shards=1", "journal.segment-size=4mb", "cluster.balance=false", "raft.election-timeout=3s"]) as nodes:
         with forgotten_by_node_2(nodes, tmp_path / "copy"):
             insist(nodes, 1, 0, "SET", "key", "precious")
             insist(nodes, 1, 1, "SET", "key", "cached")

@@ -64,6 +64,14 @@ class Node:
     def refusal(self, peer):
         return self.cluster("join", peer, "--timeout=0", status=69)
 
+    def assert_refuses(self, peer, cause):
+        """After a stall, the command's only second may end before the peer has answered."""
+        def attempt():
+            said = self.refusal(peer)
+            assert cause in said or "no answer from" in said, said
+            return cause in said
+        wait_until(attempt, 30, f"the join is refused: {cause}")
+
     def voters(self):
         report = json.loads(self.cluster("status", "--json"))
         return {sum(replica["role"] == "voter" for replica in group["replicas"]) for group in [report["directory"], *report["shards"]]}
@@ -192,16 +200,16 @@ def test_mistakes_are_named_and_change_nothing(nodes):
     assert "same cluster.secret" in second.refusal(first.peer), "the first node has none"
     first.start(SECRET)
     first.wait_for("")
-    assert f"{first.peer} would bootstrap an empty cluster" in second.refusal(first.peer)
+    second.assert_refuses(first.peer, f"{first.peer} would bootstrap an empty cluster")
     first.start(RECIPE)
     first.wait_for("")
     assert "peer port" in second.refusal(f"{first.host}:{first.port}")
-    assert "is this node" in second.refusal(second.peer)
-    assert "Run the command on the new node" in first.refusal(second.peer)
+    second.assert_refuses(second.peer, "is this node")
+    first.assert_refuses(second.peer, "Run the command on the new node")
     assert "expected a node's host" in second.cluster("join", "redis://a:1", status=64)
     third.start(SECRET)
     third.wait_for("")
-    assert "Clusters can't be merged" in third.refusal(first.peer)
+    third.assert_refuses(first.peer, "Clusters can't be merged")
     assert (first.missing(), third.missing(), first.client.get("greeting")) == ("", "", b"hello")
     assert len(json.loads(first.cluster("status", "--json"))["nodes"]) == 1
 

@@ -28,7 +28,7 @@ def test_leadership_follows_the_clients():
 
 
 def test_leadership_follows_a_proxy_to_its_zone():
-    with harness.cluster(3, ["cluster.balance-period=1s", proxies.SECRET]) as nodes:
+    with harness.cluster(3, ["cluster.balance-period=1s", proxies.SECRET, *harness.CALM]) as nodes:
         for node in nodes.nodes:
             path = nodes.path / f"node-{node['number']}" / "node.toml"
             path.write_text(path.read_text().replace("[node]\n", f'[node]\nzone = "zone-{node["number"]}"\n'))

@@ -77,7 +77,8 @@ def test_the_advice_weighs_the_width_of_atomic_requests(node):
         report, rows = observe(node, lambda: run_all(client, [
             *[("MULTI",), ("GET", "page:1"), *gets("token:", 400), ("EXEC",)] * 10,
             *[script("return 1", "batch:", 300)] * 10,
-            *gets("page:", 400), ("MULTI",), *gets("page:", 5), ("EXEC",)]))
+            # Each command is sampled separately, so these can't be missed among the others.
+            *(("STRLEN", f"page:{number}") for number in range(400)), ("MULTI",), *gets("page:", 5), ("EXEC",)]))
     assert report["add"] == ["page:"]
     assert [(rows[name]["advice"], rows[name]["atomic"]["width"]) for name in ("token:*", "batch:*")] == [("leave", 400), ("leave", 300)]
     assert rows["token:*"]["reason"].endswith("about 3 times as much: transactions of up to 400 keys")
@@ -94,7 +95,7 @@ def test_the_advice_counts_the_values_that_would_be_borrowed(node):
         fill(client, *requests)
         run_all(client, [("SET", f"{prefix}large", "x" * 1_000_000) for prefix in requests])
         report, rows = observe(node, lambda: run_all(client, [
-            request for prefix, atomic in requests.items() for request in (*atomic * 5, *gets(prefix, 400))]))
+            request for prefix, atomic in requests.items() for request in (*atomic * 5, *gets(prefix, 400) * 4)]))
     assert report["add"] == ["plain:", "small:"]
     assert rows["script:*"]["atomic"]["bytes"] == pytest.approx(5_000_000, rel=0.3)
     assert "scripts that would copy 1." in rows["script:*"]["reason"] and rows["several:*"]["advice"] == "leave"

@@ -17,6 +17,7 @@ from test_spread_loans import load
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, SETTINGS) as nodes:
+        nodes.hold_leaders()
         spread(nodes, "--add", "cache:")
         yield nodes
 
@@ -241,15 +242,23 @@ def test_an_aborted_transaction_is_not_heard_of(nodes, client):
 
 
 def test_shipped_commands_are_counted_once(nodes, client):
-    client.config_resetstat()
-    run(client, ("HINCRBY", A, "f", 1), ("HINCRBY", B, "f", "x"), ("HLEN", A), ("HLEN", C))
-    run(client, ("HLEN", A), ("HLEN", B), ("EXISTS", A, B, C))
-    run(client, ("EXISTS", A, B, "home"), ("DEL", A, B, C))
-    # The owners count a write when they commit it, which this read awaits.
-    assert client.mget(A, B, C) == [None] * 3
-    counts = client.info("commandstats")
-    assert (counts["cmdstat_hincrby"]["calls"], counts["cmdstat_hincrby"]["failed_calls"]) == (2, 1)
-    assert [counts[f"cmdstat_{name}"]["calls"] for name in ("hlen", "exists", "del", "exec")] == [4, 2, 1, 3]
+    expected = {("hincrby", "failed_calls"): 1} | {
+        (name, "calls"): count for name, count in [("hincrby", 2), ("hlen", 4), ("exists", 2), ("del", 1), ("exec", 3)]}
+    # A peer that takes over 400 ms to answer RESETSTAT or INFO is left out, which can only lower the counts.
+    for _ in range(3):
+        client.flushdb()
+        client.config_resetstat()
+        run(client, ("HINCRBY", A, "f", 1), ("HINCRBY", B, "f", "x"), ("HLEN", A), ("HLEN", C))
+        run(client, ("HLEN", A), ("HLEN", B), ("EXISTS", A, B, C))
+        run(client, ("EXISTS", A, B, "home"), ("DEL", A, B, C))
+        # The owners count a write when they commit it, which this read awaits.
+        assert client.mget(A, B, C) == [None] * 3
+        stats = client.info("commandstats")
+        counts = {(name, field): stats.get(f"cmdstat_{name}", {}).get(field, 0) for name, field in expected}
+        assert all(counts[key] <= expected[key] for key in expected), counts
+        if counts == expected:
+            break
+    assert counts == expected
 
 
 def test_a_write_pause_holds_a_transaction_that_writes_only_at_owners(nodes, client):

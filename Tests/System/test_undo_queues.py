@@ -69,7 +69,8 @@ def test_kept_keys_are_named_and_copied(nodes, client, flush):
         assert "the old version is 'old:large' in database 0" in restore("--kept-prefix", "old:")
     assert (len(client.keys("old:*")), client.lrange("old:large", 0, -1), client.get("old:key:00")) == (31, LARGE, b"old")
     assert client.ttl("old:key:00") > 0 and client.get("key:00") == b"new"
-    assert client.info("keyspace")["db0"] | {"avg_ttl": 0, "subexpiry": 0} == {"keys": 65, "expires": 1, "avg_ttl": 0, "subexpiry": 0}
+    wait_until(lambda: [client.info("keyspace").get("db0", {}).get(name) for name in ("keys", "expires")] == [65, 1], 30,
+               lambda: f"no hidden key is counted: {client.info('keyspace')}")
 
     other = database(nodes, 9)
     other.set("key:29", "mine")
@@ -78,11 +79,18 @@ def test_kept_keys_are_named_and_copied(nodes, client, flush):
 
 
 def test_an_expired_version_is_not_reported_as_copied(client, flush):
-    client.set("key", "old", px=2000)
-    end = client.pexpiretime("key")
-    restore = flush()
+    for milliseconds in (2000, 10_000, 40_000):
+        client.set("key", "old", px=milliseconds)
+        end = client.pexpiretime("key")
+        restore = flush()
+        # It has the key's deadline and shard, so it shows whether the backup came in time.
+        client.set("clock", 1, pxat=max(end, 1))
+        if client.exists("clock"):
+            break
+    else:
+        pytest.fail("no backup was taken within the TTL")
     client.set("key", "new")
-    wait_until(lambda: client.time()[0] * 1000 > end, 30, "the TTL has passed")
+    wait_until(lambda: not client.exists("clock"), 60, "the TTL has passed")
     assert "the old version has expired" in restore("--kept-db", 1)
 
 
@@ -108,13 +116,13 @@ def test_busy_lists_get_each_job_once_and_the_old_ones_in_order(nodes, client, f
     stop, pushed, popped = threading.Event(), [b"first"], []
 
     def produce(port):
-        producer = redis.Redis(port=port)
+        producer = redis.Redis(port=port, socket_timeout=60)
         while not stop.wait(0.002):
             producer.lpush("busy", job := b"new:%d" % len(pushed))
             pushed.append(job)
 
     def work(port):
-        worker = redis.Redis(port=port)
+        worker = redis.Redis(port=port, socket_timeout=60)
         while (job := worker.brpop("busy")[1]) != b"end":
             popped.append(job)
 
@@ -314,7 +322,15 @@ def database_memory(client):
     return client.info("memory")["martlet_database_memory"]
 
 
-def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
+def configure(nodes, *words):
+    """A restore asks every node for its limit and its used memory."""
+    database(nodes, 0).config_set(*words)
+    for client in [harness.client_of(nodes, number) for number in (1, 2, 3)]:
+        wait_until(lambda client=client: not client.info("memory")["lazyfree_pending_objects"], 30, "the flushed keys are freed")
+    nodes.wait_reported()
+
+
+def test_a_backup_that_cannot_fit_changes_nothing(nodes, client, flush):
     with client.pipeline(transaction=False) as pipeline:
         for number in range(3000):
             pipeline.set(f"string:{number}", b"x" * 1000).hset(f"hash:{number}", mapping={"a": 1, "b": 2})
@@ -322,8 +338,8 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
     client.config_set("timeout", 777)
     used = database_memory(client)
     restore = flush()
-    client.config_set("timeout", 0, "maxmemory", used * 8 // 10)
     try:
+        configure(nodes, "timeout", 0, "maxmemory", used * 8 // 10)
         said = restore(status=69)
         assert float(re.search(r"the backup needs (\S+) MB", said)[1]) * 2**20 == pytest.approx(used, rel=0.03)
         assert (client.dbsize(), client.config_get("timeout")) == (0, {"timeout": "0"})
@@ -333,9 +349,9 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
         client.mset({f"string:{number}": "new" for number in range(3000)})
         restore("--keep-existing")
         client.flushall()
-        client.config_set("maxmemory", used // 4)
+        configure(nodes, "maxmemory", used // 4)
         assert "OOM" in restore("--match", "*", "--skip-memory-check", status=69)
-        client.config_set("maxmemory", re.search(r"CONFIG SET maxmemory (\w+)", said)[1])
+        configure(nodes, "maxmemory", re.search(r"CONFIG SET maxmemory (\w+)", said)[1])
         client.flushall()
         restore("--match", "*")
         assert client.dbsize() == 6002
@@ -343,35 +359,34 @@ def test_a_backup_that_cannot_fit_changes_nothing(client, flush):
         client.config_set("maxmemory", 0)
 
 
-def test_copies_of_old_versions_evict_no_newer_key(client, flush):
+def test_copies_of_old_versions_evict_no_newer_key(nodes, client, flush):
     names = [f"key:{number}" for number in range(3000)]
     client.mset(dict.fromkeys(names, b"o" * 1000))
     used = database_memory(client)
     restore = flush()
     client.mset(dict.fromkeys(names, b"n" * 1000))
-    wait_until(lambda: not client.info("memory")["lazyfree_pending_objects"], 10, "the flushed keys are freed")
-    client.config_set("maxmemory", used * 3 // 2, "maxmemory-policy", "allkeys-lru")
     try:
+        configure(nodes, "maxmemory", used * 3 // 2, "maxmemory-policy", "allkeys-lru")
         assert "may evict newer keys" in restore("--kept-prefix", "old:", status=69)
         assert client.dbsize() == client.exists(*names) == len(names)
     finally:
         client.config_set("maxmemory", 0, "maxmemory-policy", "noeviction")
 
 
-def test_a_merge_that_cannot_fit_leaves_the_memory_to_clients(client, flush):
+def test_a_merge_that_cannot_fit_leaves_the_memory_to_clients(nodes, client, flush):
     client.rpush("jobs", *LARGE * 4)
     restore = flush()
     client.rpush("jobs", "new")
     client.set("filler", b"x" * 3_000_000)
     merge = ("--merge-queues", "--pop-from", "left")
-    client.config_set("maxmemory", "5mb")
     try:
+        configure(nodes, "maxmemory", "5mb")
         assert "the missing data needs 3." in restore(*merge, status=69)
         assert client.rpush("jobs", b"x" * 500_000) == 2
-        client.config_set("maxmemory", "20mb")
+        configure(nodes, "maxmemory", "20mb")
         restore(*merge)
         client.delete("jobs")
-        client.config_set("maxmemory", "5mb")
+        configure(nodes, "maxmemory", "5mb")
         assert "skipped 1 key" in restore(*merge), "a repetition needs no memory"
     finally:
         client.config_set("maxmemory", 0)
