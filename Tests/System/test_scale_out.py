@@ -23,6 +23,7 @@ suite = harness.Suite("scale_out")
 
 SETTINGS = (proxies.SECRET, "node.loops=1", "cluster.join-delay=500ms", "cluster.leave-delay=500ms", "cluster.balance-period=5s")
 SMALL_MEGABYTES = 4
+CONTROL_SECONDS = 20
 SMALL_SETTINGS = ("cluster.shards=6", "cluster.shards-per-node=1", "journal.segment-size=4mb")
 # A key of each cache, and those of the job queues.
 SPREAD_KEYS = (":1:page:1", ":1:django.contrib.sessions.cache0", "app:1x1")
@@ -169,6 +170,11 @@ class Scenario:
             for _ in range(6):
                 self.nodes.local("add")
             self.wait(lambda: self.is_settled(9), "9 nodes have replicas", victims=9)
+        if not self.kills:
+            # The pauses that nine nodes and their load cause on this machine, while nothing moves.
+            with self.step("control on 9 nodes"):
+                end = time.monotonic() + CONTROL_SECONDS
+                self.wait(lambda: time.monotonic() >= end, "the control run ends")
         with self.step("spreading"):
             self.move(shlex.split(advice["command"])[1:], {"prefixes": advice["add"]})
         with self.step("spread on 9 nodes"):
@@ -197,7 +203,7 @@ def there_and_back(options: argparse.Namespace) -> None:
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("--long", action="store_true", help="use 64 MB by default")
 parser.add_argument("--megabytes", type=int, default=64 if harness.LONG else SMALL_MEGABYTES, help="of caches and sessions; the full size is 1024")
-parser.add_argument("--no-kills", action="store_true")
+parser.add_argument("--no-kills", action="store_true", help="kill no node, and add a control step without a move")
 parser.add_argument("--seed", type=int, default=1, help="chooses the victims")
 suite.check_all(parser.parse_args())
 suite.end()
