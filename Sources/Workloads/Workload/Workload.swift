@@ -78,6 +78,8 @@ package struct Workload: Sendable {
     package var spreadsSchedules = false
     /// What database 0 of plain clients is; `nil` if all clients use the cluster listener.
     private let plainDatabaseZero: DatabaseID?
+    /// Plain clients use the databases below this number.
+    private let databaseCount: Int
     /// Whether ``endings`` are kept.
     private let keepsEndings: Bool
     private var endings: [Ending] = []
@@ -87,9 +89,9 @@ package struct Workload: Sendable {
         clientCount: Int, nodes: [Address], activeCount: Int, kinds: [PartitionKind],
         plainDatabaseZero: DatabaseID?, seed: UInt64, keyPrefix: String = "p",
         keepsEndings: Bool = false, memory: MemoryPlan? = nil,
-        hasSpreadKeys: Bool = false
+        hasSpreadKeys: Bool = false, databaseCount: Int = DatabaseID.wholeCount
     ) {
-        self.kinds = kinds
+        (self.kinds, self.databaseCount) = (kinds, databaseCount)
         (self.memory, self.hasSpreadKeys) = (memory, hasSpreadKeys)
         self.keyPrefix = keyPrefix
         self.keepsEndings = keepsEndings
@@ -226,7 +228,7 @@ package struct Workload: Sendable {
         let operationCount = generator.number(in: kind == .list ? 15...25 : 30...60)
         var database =
             isPlain(place)
-            ? database(hasSpreadKeys ? 0 : generator.below(DatabaseID.wholeCount))
+            ? database(hasSpreadKeys ? 0 : generator.below(databaseCount))
             : DatabaseID.sharded
         // Only where keys are sharded can streams be.
         if kind == .sharded, plainDatabaseZero?.isSharded ?? true { database = .sharded }

@@ -56,6 +56,11 @@ struct WorkloadCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "Use only this many databases of the standalone port, from 0 on.", valueName: "count"))
+    var databases = DatabaseID.wholeCount
+
+    @Option(
+        help: ArgumentHelp(
             "Write a line of JSON for each attempt to this file.", valueName: "file"),
         completion: .file())
     var out: String?
@@ -67,6 +72,12 @@ struct WorkloadCommand: ParsableCommand {
     /// for what is rounded to milliseconds.
     private static let expiryBound = ExpiryBound(
         partsPerMillion: 6_000, slackMilliseconds: 10)
+
+    func validate() throws {
+        guard (1...DatabaseID.wholeCount).contains(databases) else {
+            throw ValidationError("--databases must be from 1 to \(DatabaseID.wholeCount)")
+        }
+    }
 
     func run() throws {
         SignalWatcher.ignoreBrokenPipes()
@@ -92,7 +103,7 @@ struct WorkloadCommand: ParsableCommand {
                 activeCount: Self.activeCount, kinds: kinds,
                 plainDatabaseZero: plainPort.number == nil ? nil : databaseZero.database,
                 seed: seed, keyPrefix: "martlet-workload:\(SystemRandom.number() % 1_000_000):",
-                keepsEndings: true)
+                keepsEndings: true, databaseCount: databases)
             let run = RealWorkload(
                 workload, nodes: addresses, loop: loop, log: try out.map(AttemptLog.init),
                 archive: try HistoryArchive(directory: out.map(directory(of:)) ?? "/var/tmp"))

@@ -4,12 +4,14 @@ import functools
 import threading
 from collections.abc import Sequence
 
+import deliveries
 from harness import Closed, RawClient
 
 from .stale_readers import Address, Spawn
 
-# All of them, so that every shard of the workload also has periodic entries. The workload uses database 0 and the sharded keyspace.
-DATABASES = range(1, 16)
+# The workload keeps to the databases below this number, and to the sharded keyspace, which shares its shards with the periodic ones.
+SYNC_DATABASE_COUNT = 4
+DATABASES = [database for database in range(SYNC_DATABASE_COUNT, 16) if database != deliveries.DATABASE]
 RULES = " ".join(f"{database}:periodic" for database in DATABASES)
 
 

@@ -172,7 +172,7 @@ def world(path, count, target, durability, **options):
 class Workload:
     """`martlet workload` on the clients' host."""
 
-    def __init__(self, target, seed, path, kinds=None, only_cluster=False):
+    def __init__(self, target, seed, path, kinds=None, only_cluster=False, options=()):
         self.file = path / "history.jsonl"
         self.errors = open(path / "workload.log", "w+")
         kinds = kinds or target.kinds
@@ -180,7 +180,7 @@ class Workload:
         self.process = subprocess.Popen(
             network.command_on(
                 network.CLIENTS, MARTLET, "workload", "--nodes", ",".join(target.addresses()), "--cluster-port", CLUSTER_PORT,
-                "--plain-port", plain_port, *(("--kinds", kinds) if kinds else ()), "--seed", seed, "--out", self.file),
+                "--plain-port", plain_port, *(("--kinds", kinds) if kinds else ()), "--seed", seed, "--out", self.file, *options),
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.errors, text=True)
 
     def wait_busy(self):
@@ -235,7 +235,8 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
             planned = planned + upgrade.plan(seed, seconds, made.nodes)
         if corrupts:
             made.corruptions.prepare()
-        workload = Workload(made.target, seed, path, kinds, only_cluster)
+        databases = ("--databases", periodic_writers.SYNC_DATABASE_COUNT) if is_mixed else ()
+        workload = Workload(made.target, seed, path, kinds, only_cluster, databases)
         traffic = readers = writers = None
         try:
             workload.wait_busy()
