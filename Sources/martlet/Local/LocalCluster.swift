@@ -17,7 +17,11 @@ struct LocalCluster {
     /// Whether this command has generated the secret.
     private var hasNewSecret = false
 
-    static let readySeconds: Double = 30
+    /// A new cluster elects the metadata's leader and then the shards'. Each takes up to two election timeouts, and may be repeated.
+    private var readySeconds: Int { max(30, 8 * electionMilliseconds / 1000) }
+    /// The longest election timeout of the nodes that this command has started.
+    private var electionMilliseconds = 0
+
     private static let stopSeconds: Double = 15
 
     /// Opens the cluster of `directory`, which must exist; one command at a time holds it, unless it only reads.
@@ -148,13 +152,13 @@ struct LocalCluster {
             try launch(number, laterNodeCount: numbers.upperBound - number)
         }
         try waitUntilReady(Array(numbers), path: "/livez")
-        let deadline = ContinuousClock.now + .seconds(Self.readySeconds)
+        let deadline = ContinuousClock.now + .seconds(readySeconds)
         for number in numbers {
             while try !hasJoined(number) {
                 guard ContinuousClock.now < deadline else {
                     throw CommandFailure(
                         .unavailable,
-                        "node \(number) hasn't joined within \(Int(Self.readySeconds)) s")
+                        "node \(number) hasn't joined within \(readySeconds) s")
                 }
                 usleep(100_000)
             }
@@ -243,6 +247,7 @@ struct LocalCluster {
         } catch {
             throw CommandFailure(.settings, error.description)
         }
+        electionMilliseconds = max(electionMilliseconds, settings.electionMilliseconds)
         var flags = state.flags
         // Not in node.toml, which older releases must still be able to read.
         if settings.sentinelListen == nil, let port = state.sentinelPort(number) {
@@ -294,7 +299,7 @@ struct LocalCluster {
 
     /// Polls the admin listeners until each answers `path` with 200, and learns the nodes' ids.
     private mutating func waitUntilReady(_ numbers: [Int], path: String) throws {
-        var deadline = ContinuousClock.now + .seconds(Self.readySeconds)
+        var deadline = ContinuousClock.now + .seconds(readySeconds)
         var percents: [Int] = []
         while true {
             var missing: [String] = []
@@ -310,13 +315,13 @@ struct LocalCluster {
             if ContinuousClock.now >= deadline {
                 // Large data sets take longer, so the wait continues while nodes make progress.
                 let latest = numbers.compactMap { progress(of: $0)?.percent }.filter { $0 > 0 }
-                if latest != percents { deadline = .now + .seconds(Self.readySeconds) }
+                if latest != percents { deadline = .now + .seconds(readySeconds) }
                 percents = latest
             }
             guard ContinuousClock.now < deadline else {
                 throw CommandFailure(
                     .unavailable,
-                    "not ready within \(Int(Self.readySeconds)) s\n"
+                    "not ready within \(readySeconds) s\n"
                         + missing.joined(separator: "\n"))
             }
             usleep(100_000)
