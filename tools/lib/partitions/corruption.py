@@ -8,6 +8,7 @@ import pathlib
 import random
 import re
 import shutil
+import time
 
 import data_files
 from harness import Closed, RawClient, wait_until
@@ -25,6 +26,7 @@ UNCHECKED = ("layout", "election-timeout")
 # A node may refuse to start only because of these.
 ESSENTIAL = ("identity", "layout")
 EXIT_CORRUPT = 65
+LOG_SECONDS = 10
 
 
 class Outcome(enum.Enum):
@@ -132,7 +134,13 @@ class Corruptions:
             return
         wait_until(lambda: host.ended() or network.inside(host.number, talk, network.address_of(host.number), "PING"),
                    WELL_SECONDS, f"node {host.number} has read its files")
-        corruption.outcome = corruption.judge(host.log().decode(errors="replace"), was_on_disk)
+        # A node can answer before it has logged what recovery found.
+        deadline = time.monotonic() + LOG_SECONDS
+        while True:
+            corruption.outcome = corruption.judge(host.log().decode(errors="replace"), was_on_disk)
+            if corruption.outcome is not Outcome.UNNOTICED or time.monotonic() >= deadline:
+                break
+            time.sleep(0.05)
         if corruption.outcome is Outcome.REFUSED:
             host.kill()
             shutil.rmtree(host.disk.point / "data")
