@@ -227,7 +227,7 @@ let package = Package(
             name: "Backup",
             dependencies: [
                 "Primitives", "RESP", "Keyspace", "Commands", "EventLoop", "Client",
-                "Journal", "Topology", "Replication", "ShardState", "RDB",
+                "Journal", "Topology", "Replication", "ShardState", "RDB", "Consensus",
             ],
             swiftSettings: strict),
         .target(

@@ -1,18 +1,18 @@
 import Primitives
 
 /// Counts majorities of a configuration: one, or both of a joint one (dissertation §4.3).
-struct Quorum {
+package struct Quorum {
     private let configuration: Configuration
     /// Set by a planted bug.
     private let ignoresOutgoing: Bool
 
-    init(_ configuration: Configuration, fault: RaftFault?) {
+    package init(_ configuration: Configuration, fault: RaftFault? = nil) {
         self.configuration = configuration
         ignoresOutgoing = fault == .jointCountsOneMajority
     }
 
     /// Whether `condition` holds for enough voters to decide.
-    func isReached(where condition: (ReplicaID) -> Bool) -> Bool {
+    package func isReached(where condition: (ReplicaID) -> Bool) -> Bool {
         guard Self.hasMajority(configuration.voters, condition) else { return false }
         guard configuration.isJoint, !ignoresOutgoing else { return true }
         return Self.hasMajority(configuration.outgoing, condition)

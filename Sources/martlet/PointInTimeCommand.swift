@@ -58,21 +58,15 @@ struct PointInTimeCommand: ParsableCommand {
                 "expected a data directory. 'martlet recover' makes a backup of an earlier state and changes nothing; "
                     + "after a permanent loss of quorum, see 'martlet cluster recover'")
         }
-        let now = Self.wallMilliseconds
+        let now = Int64(Date().timeIntervalSince1970 * 1000)
         let requested = try requestedPoint(now: now)
         // Otherwise a flush of a moment ago would be missed, and an older one taken for the latest.
-        if requested == nil || stopped { ClusterHistory.wait(for: now, in: directories) }
+        if requested == nil, !stopped { ClusterHistory.wait(for: now, in: directories) }
         let report = progressReporter(isQuiet: quiet) { (byteCount: Int) in
             "scanned \(sizeText(byteCount)) of WAL"
         }
         let history = try ClusterHistory(
             directories: directories, areStopped: stopped, report: report)
-        // A mark in the future stems from another machine's clock.
-        let hasRunningNode =
-            history.lastMarkTime >= now && history.lastMarkTime <= Self.wallMilliseconds + 1000
-        guard !stopped || !hasRunningNode else {
-            throw CommandFailure(.usage, "--stopped was given, but a node is still running")
-        }
         for warning in history.warnings { Console.error("martlet: warning: \(warning)") }
         guard
             let point = requested ?? history.recoverableTimes.last.map({ .time($0.upperBound) })
@@ -99,8 +93,6 @@ struct PointInTimeCommand: ParsableCommand {
             "the latest flush outside scripts: \(flush.action) at \(timestampText(flush.time))")
         try recover(history, at: .beforeFlush(flush.time, flush.database), to: out)
     }
-
-    private static var wallMilliseconds: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
     private static let scriptAdvice =
         "For a flush in a script, take the recovery point from the log of the shard's leader."

@@ -8,9 +8,8 @@ import Testing
 @Suite("The committed log of several replicas") struct CommittedLogTests {
     private typealias Run = (term: UInt64, indexes: ClosedRange<UInt64>)
 
-    /// The last entry that is usable from the beginning on.
-    private func end(of logs: [[Run]], proof: (term: UInt64, index: UInt64)) -> UInt64 {
-        let pages = logs.map { log in
+    private func pages(of logs: [[Run]]) -> [[CommittedLog.Page]] {
+        logs.map { log in
             log.map { run in
                 CommittedLog.Page(
                     wal: StoredWAL(path: ""),
@@ -20,10 +19,30 @@ import Testing
                         term: Term(run.term), range: SegmentRange(segment: 1, bytes: 0..<0)))
             }
         }
-        return CommittedLog(
-            GroupID(1), logs: pages, proofs: [(Term(proof.term), LogIndex(proof.index))]
-        )
-        .end(after: .zero).rawValue
+    }
+
+    private func merge(_ logs: [[Run]], proofs: [(term: UInt64, index: UInt64)]) -> CommittedLog {
+        CommittedLog(
+            GroupID(1), logs: pages(of: logs),
+            proofs: proofs.map { (Term($0.term), LogIndex($0.index)) })
+    }
+
+    /// The last entry that is usable from the beginning on.
+    private func end(of logs: [[Run]], proof: (term: UInt64, index: UInt64)) -> UInt64 {
+        merge(logs, proofs: [proof]).end(after: .zero).rawValue
+    }
+
+    @Test("notices replaced entries only if they were committed") func replaced() {
+        let logs: [[Run]] = [[(1, 1...4), (1, 5...8)], [(1, 1...5), (2, 6...9)], [(2, 7...9)]]
+        #expect(!merge(logs, proofs: [(1, 5), (2, 9)]).hasReplacedEntries)
+        let forced = merge(logs, proofs: [(1, 6), (2, 9)])
+        #expect(forced.hasReplacedEntries && !forced.splices(pages(of: logs)))
+    }
+
+    @Test("notices histories that went on with alternating terms") func spliced() {
+        let logs: [[Run]] = [[(1, 1...8), (3, 9...12)], [(1, 1...5), (2, 6...20)]]
+        #expect(merge(logs, proofs: [(3, 12), (2, 20)]).splices(pages(of: logs)))
+        #expect(!merge(logs, proofs: [(3, 12)]).splices(pages(of: logs)))
     }
 
     @Test("ends at the proven entry") func tail() {

@@ -256,6 +256,7 @@ def test_writes_after_a_forced_recovery_that_tore_transactions(tmp_path):
                 transaction.set(name, number)
             transaction.execute()
         client.mget(names)
+        wait_reaches(text_of(time.time_ns() // 10**6), data(nodes, 2))
         for number in (2, 1):
             nodes.kill(number)
         shutil.rmtree(wal)
@@ -269,14 +270,16 @@ def test_writes_after_a_forced_recovery_that_tore_transactions(tmp_path):
                 wait_until(lambda name=name: writer.run("SET", name, "new") == b"+OK\r\n", 60, f"{name} is written")
         nodes.kill(1)
         martlet("recover", data(nodes), "--to", "latest", "--stopped", "--out", tmp_path / "backup")
+        assert "replaced committed entries" in martlet("recover", data(nodes), data(nodes, 2), status=None)
     with harness.cluster(1, SMALL) as target:
         martlet("restore", tmp_path / "backup", f"--connect=127.0.0.1:{target.nodes[0]['cluster_port']}")
         assert client_of(target, 1).mget(names) == ["new"] * len(names)
 
 
 def test_a_running_node_is_not_taken_for_stopped():
-    with harness.cluster(1, (*SMALL, *RETAINED)) as nodes:
-        wait_until(lambda: "is still running" in martlet("recover", data(nodes), "--stopped", status=None), 20, "the option is refused")
+    with harness.cluster(1, SMALL) as nodes:
+        nodes.pause(1)
+        assert "is still running" in martlet("recover", data(nodes), "--stopped", status=None)
 
 
 def test_corruption_is_reported_and_another_node_fills_the_gap(past, restored, tmp_path):

@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import Journal
 import Primitives
 import ShardState
@@ -10,8 +11,6 @@ package final class ClusterHistory {
     package private(set) var warnings: [String] = []
     /// The wall time of the newest entry in any log, committed or not.
     package private(set) var lastEntryTime: Int64 = 0
-    /// The wall time of the newest commit mark, which advances while its node runs.
-    package private(set) var lastMarkTime: Int64 = 0
     /// Ascending, so the metadata comes first and parents precede their children.
     private(set) var groups = SortedMap<GroupID, GroupHistory>()
     /// When the metadata first names each shard.
@@ -28,16 +27,14 @@ package final class ClusterHistory {
                 (try? CommitMarks(decoding: FileSystem.read(directory + "/" + CommitMarks.fileName))
                     .all) ?? []
             }
-            let ends = Dictionary(grouping: marks, by: \.group).values.compactMap { marks in
-                let clock = WallClock(marks)
-                return marks.map { clock.time(of: $0.time, in: $0.term) }.max()
-            }
+            let ends = Dictionary(grouping: marks, by: \.group).values.compactMap(
+                WallClock.lastTime)
             guard ends.contains(where: { recent.contains($0) }) else { return }
             ClusterCaller.sleep(.milliseconds(100))
         }
     }
 
-    /// Reads the directories, without locking or changing them. `report` gets the bytes read so far.
+    /// Reads the directories, without changing them. `report` gets the bytes read so far.
     ///
     /// `areStopped` promises that no node wrote to its directory after that was read or copied. The files can't tell: the copy of
     /// a running node looks like a crashed one, although its WALs end at different times.
@@ -50,6 +47,10 @@ package final class ClusterHistory {
                 throw BackupFailure.refused(
                     "\(directories[0]) and \(directories[other]) belong to different clusters")
             }
+            if areStopped, let running = directories.first(where: Self.isInUse) {
+                throw BackupFailure.refused(
+                    "--stopped was given, but the node of \(running) is still running")
+            }
             var findings: [GroupID: GroupHistory.Findings] = [:]
             var byteCount = 0
             for directory in directories {
@@ -59,7 +60,7 @@ package final class ClusterHistory {
                 }
             }
             lastEntryTime = findings.values.compactMap(\.lastEntryTime).max() ?? 0
-            lastMarkTime = findings.values.compactMap(\.lastMarkTime).max() ?? 0
+            let lastMarkTime = findings.values.compactMap(\.lastMarkTime).max() ?? 0
             let stoppedAt = areStopped ? max(lastEntryTime, lastMarkTime) : nil
             let metadata = try GroupHistory(
                 .metadata, findings[.metadata] ?? .init(), older: [], stoppedAt: stoppedAt)
@@ -69,6 +70,13 @@ package final class ClusterHistory {
                 let history = try GroupHistory(
                     group, findings[group] ?? .init(), older: groups.values, stoppedAt: stoppedAt)
                 groups[group] = history
+            }
+            let replaced = groups.values.filter(\.log.hasReplacedEntries).map(\.group)
+            if !replaced.isEmpty {
+                warnings.append(
+                    "a forced recovery or a power failure replaced committed entries of \(Self.names(of: replaced)). "
+                        + "To recover those instead, give only directories of nodes that never rejoined"
+                )
             }
             let partial = groups.values.filter { !$0.isComplete }.map(\.group)
             if areStopped, !partial.isEmpty {
@@ -248,6 +256,11 @@ package final class ClusterHistory {
             warnings.append("\(path) is ignored: it has no valid \(error.what)")
             return []
         }
+    }
+
+    /// Whether a node holds the directory's lock.
+    private static func isInUse(_ directory: String) -> Bool {
+        (try? File(directory + "/LOCK", O_RDONLY).lock()) == false
     }
 
     private static func cluster(of directory: String) throws -> ClusterID {

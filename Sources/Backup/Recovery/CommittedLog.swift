@@ -15,6 +15,8 @@ struct CommittedLog {
     let group: GroupID
     /// Ascending, without overlaps.
     private let pages: [Page]
+    /// Whether a later term has replaced committed entries, as after a forced recovery or a power failure.
+    private(set) var hasReplacedEntries = false
 
     /// - Parameters:
     ///   - group: The group.
@@ -27,10 +29,16 @@ struct CommittedLog {
         let all = logs.joined().sorted {
             ($0.page.term, $0.page.last) > ($1.page.term, $1.page.last)
         }
-        // The later term wins where a forced recovery or a power failure has replaced committed entries.
+        var firstOfLaterTerms: LogIndex?
+        // The later term wins where committed entries were replaced.
         for var item in all {
             item.page.last = min(item.page.last, committed[item.page.term] ?? .zero)
+            guard item.page.first <= item.page.last else { continue }
             if let next = descending.last {
+                if next.page.term > item.page.term { firstOfLaterTerms = next.page.first }
+                if let first = firstOfLaterTerms, item.page.last >= first {
+                    hasReplacedEntries = true
+                }
                 item.page.last = min(item.page.last, next.page.first.previous)
             }
             if item.page.first <= item.page.last { descending.append(item) }
@@ -48,9 +56,23 @@ struct CommittedLog {
         return end
     }
 
+    /// Whether an entry follows another one here than in its own log, because two histories went on with alternating terms.
+    func splices(_ logs: [[Page]]) -> Bool {
+        logs.contains { log in
+            zip(log, log.dropFirst()).contains { before, after in
+                let (last, first) = (before.page.last, after.page.first)
+                return last.next == first && term(at: first) == after.page.term
+                    && (term(at: last) ?? before.page.term) != before.page.term
+            }
+        }
+    }
+
+    private func term(at index: LogIndex) -> Term? {
+        pages[position(of: index)...].first.flatMap { $0.page.first <= index ? $0.page.term : nil }
+    }
+
     func isReplaced(_ snapshot: SnapshotMetadata) -> Bool {
-        let item = pages[position(of: snapshot.index)...].first
-        return item.map { $0.page.first <= snapshot.index && $0.page.term > snapshot.term } ?? false
+        term(at: snapshot.index).map { $0 > snapshot.term } ?? false
     }
 
     /// Reads entries, which must have no gap, a page at a time.

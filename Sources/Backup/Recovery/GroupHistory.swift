@@ -13,10 +13,7 @@ final class GroupHistory {
         var files: [LogIndex: StoredWAL] = [:]
 
         /// The wall time of the newest mark.
-        var lastMarkTime: Int64? {
-            let clock = WallClock(marks)
-            return marks.map { clock.time(of: $0.time, in: $0.term) }.max()
-        }
+        var lastMarkTime: Int64? { WallClock.lastTime(of: marks) }
 
         /// The wall time of the newest entry, committed or not.
         var lastEntryTime: Int64? {
@@ -67,6 +64,11 @@ final class GroupHistory {
         }
         if let quorum { proofs.append((quorum.term, quorum.index)) }
         log = CommittedLog(group, logs: findings.logs, proofs: proofs)
+        guard !log.splices(findings.logs) else {
+            throw BackupFailure.refused(
+                "these directories have diverging histories of \(ClusterHistory.names(of: [group])), as when both sides "
+                    + "go on after a forced recovery: give only those of one side")
+        }
         if group.isChild {
             // A split records the child's first state as a snapshot, which may never get a file.
             if let first = findings.snapshots.keys.min() { try findBirth(at: first, in: older) }

@@ -1,3 +1,4 @@
+import Consensus
 import Journal
 import Primitives
 
@@ -16,13 +17,7 @@ struct QuorumEnd: Equatable {
         }
         // Copies of one directory count once.
         let present = Set(ends.map(\.replica))
-        func hasMajority(of voters: [Member]) -> Bool {
-            voters.count { present.contains($0.replica) } > voters.count / 2
-        }
-        let configuration = best.configuration
-        guard hasMajority(of: configuration.voters),
-            !configuration.isJoint || hasMajority(of: configuration.outgoing)
-        else { return nil }
+        guard Quorum(best.configuration).isReached(where: present.contains) else { return nil }
         (term, index) = (best.term, best.index)
     }
 }

@@ -9,6 +9,12 @@ struct WallClock {
         lags = Dictionary(grouping: marks, by: \.term).mapValues { $0.map(\.lag) }
     }
 
+    /// The wall time of the newest of one group's marks.
+    static func lastTime(of marks: [CommitMark]) -> Int64? {
+        let clock = WallClock(marks)
+        return marks.map { clock.time(of: $0.time, in: $0.term) }.max()
+    }
+
     func time(of entry: LogEntry) -> Int64 { time(of: entry.stamp, in: entry.term) }
 
     func time(of stamp: Int64, in term: Term) -> Int64 {
