@@ -158,6 +158,15 @@ def test_no_cutover_from_a_primary_that_sentinel_has_replaced(deploy, connect, i
     assert not old.primary.is_fenced() and not other.primary.is_fenced()
 
 
+def test_a_cutover_warns_if_it_may_not_count_the_sentinels(deploy, connect):
+    old = deploy(0)
+    old.primary.client.execute_command("ACL", "SETUSER", "default", "-pubsub")
+    with old.primary.client.pubsub() as subscriber:
+        subscriber.subscribe("__sentinel__:hello")
+        status, text = old.cut_over(*connect)
+    assert status == 0 and "warning: a stalled sentinel may be unchecked" in text, text
+
+
 def test_a_silent_sentinel_is_asked_until_it_is_stopped(deploy, connect):
     old, other = deploy(0), deploy(0)
     other.monitor(1)

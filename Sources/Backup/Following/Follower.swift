@@ -440,6 +440,11 @@ package final class Follower {
         ClusterCaller.sleep(SourceSentinel.listeningTime)
         // A stalled sentinel announces itself late, but stays subscribed.
         let subscribers = try source.server.ask("PUBSUB NUMSUB \(SourceSentinel.helloChannel)")
+        if case .error(let error) = subscribers {
+            tell(
+                .trouble(
+                    "warning: a stalled sentinel may be unchecked: PUBSUB NUMSUB failed: \(error)"))
+        }
         let expectedCount = Int(subscribers.elements?.last?.number ?? 0)
         let deadline = ContinuousClock.now + SourceSentinel.lateness
         while true {
