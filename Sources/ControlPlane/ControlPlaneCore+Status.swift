@@ -66,7 +66,9 @@ extension ControlPlaneCore {
         if let databaseZeroWarning { all.append(.init(.databaseZeroIgnored, databaseZeroWarning)) }
         if let metadataWarning { all.append(.init(.noMetadataLeader, metadataWarning)) }
         if let minReplicasWarning { all.append(.init(.tooFewReplicas, minReplicasWarning)) }
-        all += unknownNameWarnings.map { ClusterWarning(.suspiciousSetting, $0) }
+        all += (unknownNameWarnings + unsyncedWarnings).map {
+            ClusterWarning(.suspiciousSetting, $0)
+        }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
         all += laggingNodes.copies.map { node in
@@ -118,6 +120,16 @@ extension ControlPlaneCore {
             + users.map {
                 "max-staleness-users names the deleted user '\($0)': a new user of that name would get stale reads"
             }
+    }
+
+    /// `CONFIG SET` refuses these rules, but a node can be restarted with another durability.
+    private var unsyncedWarnings: [String] {
+        guard settings.durability == .periodic, let rules = metadata.durabilityRules else {
+            return []
+        }
+        return DurabilityRules.names(of: rules.synced).map {
+            "database \($0) is not sync: \(DurabilityRules.parameterName) says so, but this node has durability = \"periodic\""
+        }
     }
 
     private var minReplicasWarning: String? {

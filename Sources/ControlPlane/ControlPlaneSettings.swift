@@ -31,6 +31,7 @@ package struct ControlPlaneSettings: Sendable {
     package var cutOffMilliseconds = 3_000
     package var gossip = GossipSettings()
     package var labels: NodeLabels
+    package var durability = Durability.sync
 
     /// How often the leader of group 0 repeats a proposal that shows no effect, and a node its request
     /// to be registered.

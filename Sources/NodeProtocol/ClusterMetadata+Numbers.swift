@@ -15,9 +15,11 @@ extension ClusterMetadata {
             .map { min($0, largestQuantity) }
     }
 
-    /// The databases that `durability-databases` makes periodic.
-    package var periodicDatabases: DatabaseMask {
-        let text = parameters[DurabilityRules.parameterName] ?? ""
-        return (try? DurabilityRules(text, zero: plainDatabaseZero))?.periodic ?? DatabaseMask()
+    package var durabilityRules: DurabilityRules? {
+        try? DurabilityRules(
+            parameters[DurabilityRules.parameterName] ?? "", zero: plainDatabaseZero)
     }
+
+    /// The databases that `durability-databases` makes periodic.
+    package var periodicDatabases: DatabaseMask { durabilityRules?.periodic ?? DatabaseMask() }
 }

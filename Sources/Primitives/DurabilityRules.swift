@@ -25,8 +25,8 @@ package struct DurabilityRules: Sendable {
         }
     }
 
-    /// The numbers of the periodic databases, and `sharded` for the cluster port's keyspace.
-    package static func names(of periodic: DatabaseMask) -> [String] {
-        DatabaseID.all.filter(periodic.contains).map { $0.number.map(String.init) ?? "sharded" }
+    /// The numbers of the databases, and `sharded` for the cluster port's keyspace.
+    package static func names(of databases: DatabaseMask) -> [String] {
+        DatabaseID.all.filter(databases.contains).map { $0.number.map(String.init) ?? "sharded" }
     }
 }

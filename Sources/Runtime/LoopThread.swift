@@ -139,6 +139,7 @@ struct LoopThread: Sendable {
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
         settings.replicaAddress = listeners.advertisedReplica
+        settings.durability = configuration.settings.durability
         settings.allowForElections(of: configuration.settings.electionMilliseconds)
         do throws(IdentityError) {
             return try ControlPlaneCore(

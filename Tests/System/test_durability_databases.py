@@ -48,9 +48,17 @@ def test_a_mistake_changes_nothing(nodes, value, cause):
     assert client.config_get(PARAMETER) == {PARAMETER: "4:periodic"}
 
 
-def test_periodic_nodes_refuse_a_sync_database():
-    with harness.cluster(1, ["durability=periodic"]) as alone, pytest.raises(redis.ResponseError, match="no database can be sync"):
+def test_periodic_nodes_refuse_a_sync_database_and_warn_of_an_earlier_one():
+    with harness.cluster(1) as alone:
         client_of(alone, 1).config_set(PARAMETER, "1:sync")
+        assert "is not sync" not in status(alone)
+        alone.local("stop")
+        state = json.loads((alone.path / "local.json").read_text())
+        (alone.path / "local.json").write_text(json.dumps(state | {"flags": ["--durability=periodic"]}))
+        alone.start()
+        assert "database 1 is not sync" in status(alone)
+        with pytest.raises(redis.ResponseError, match="no database can be sync"):
+            client_of(alone, 1).config_set(PARAMETER, "2:sync")
 
 
 def test_only_sync_databases_and_waitaof_wait_for_the_disks(tmp_path, monkeypatch):
