@@ -97,6 +97,26 @@ def test_transaction_that_copies_its_own_value_is_refused_whole(client):
     assert error.startswith(b"-EXECABORT") and client.dbsize() == 0
 
 
+@pytest.mark.parametrize("words", [("SETBIT", 4_000_000, 1), ("BITFIELD", "SET", "u8", 4_000_000, 1), ("SETRANGE", 500_000, "x")])
+def test_transaction_is_charged_once_for_a_string_that_it_extends(limited, words):
+    def command(key):
+        return (words[0], key, *words[1:])
+
+    distinct = [command(number) for number in range(40)]
+    renamed = [each for number in range(40) for each in (command("key"), ("RENAME", "key", number))]
+    for commands in (distinct, renamed):
+        [error] = send(limited, [("MULTI",), *commands, ("EXEC",)])
+        assert error.startswith(b"-EXECABORT")
+    assert send(limited, [("MULTI",), *[command("key")] * 1000, ("EXEC",)]) == []
+    assert limited.strlen("key") == 500_001
+
+
+def test_transaction_is_charged_once_for_a_string_that_it_appends_to(limited):
+    limited.set("key", "x" * 500_000)
+    assert send(limited, [("MULTI",), *[("APPEND", "key", "x" * 5000)] * 100, ("EXEC",)]) == []
+    assert limited.strlen("key") == 1_000_000
+
+
 def test_recurring_entries_pause_while_memory_is_full(limited):
     limited.execute_command("STREAM.EVERY", "ticks", "tick", 1, "*", "field", "x" * 50_000)
     harness.wait_until(lambda: used(limited) > LIMIT * 0.9, 10, "memory fills")

@@ -66,6 +66,8 @@ package enum CommandTrait: Sendable {
     case copiesFirstKey
     /// Its first key becomes at least as large as each of the others.
     case unitesSources
+    /// Its estimate is what its key needs to reach a length, so the largest one for a key covers the others.
+    case extendsString
     /// A read whose reply is drawn at random.
     case drawsAtRandom
 }

@@ -17,7 +17,8 @@ extension BitmapCommands {
             flags: [.write, .denyOOM], keys: "RW access update variable_flags",
             keyNotes: "Only SET and INCRBY change the key.",
             differs: "A written field must end within the maximum string size of 512 MiB.",
-            does: .write(.long, .namedKeys, .change("setbit", .string)), permissions: .bitfield,
+            does: .write(.long, .namedKeys, .change("setbit", .string)), traits: [.extendsString],
+            permissions: .bitfield,
             body: .write(bitfield, peek: peekBitfield, weigh: weighBitfield)),
         Command(
             "BITFIELD_RO key [<GET encoding offset> [GET encoding offset ...]]",
@@ -52,6 +53,6 @@ extension BitmapCommands {
             complexity: "O(1), and O(N) if the string grows by N bytes.",
             flags: [.write, .denyOOM],
             keys: "RW access update", does: .write(.long, .namedKeys, .change("setbit", .string)),
-            body: .write(setbit, peek: peekSetbit, weigh: weighSetbit)),
+            traits: [.extendsString], body: .write(setbit, peek: peekSetbit, weigh: weighSetbit)),
     ]
 }

@@ -13,7 +13,7 @@ extension StringCommands {
                 The maximum string size is 512 MiB, regardless of `proto-max-bulk-len`.
                 """,
             does: .write(.long, .namedKeys, .change("append", .string)),
-            body: .write(append, weigh: weighAppend)),
+            traits: [.extendsString], body: .write(append, weigh: weighAppend)),
         Command(
             "DECR key", "Subtracts 1 from the integer that a key holds; a missing key counts as 0.",
             since: "1.0.0", group: .string, complexity: "O(1)", flags: [.write, .denyOOM, .fast],
@@ -172,6 +172,7 @@ extension StringCommands {
                 The maximum string size is 512 MiB, regardless of `proto-max-bulk-len`.
                 """,
             does: .write(.long, .namedKeys, .change("setrange", .string)),
+            traits: [.extendsString],
             body: .write(setrange, peek: peekSetrange, weigh: weighSetrange)),
         Command(
             "STRLEN key", "Answers how many bytes a string has.",

@@ -125,6 +125,7 @@ extension CommandExecutor {
         var frame = RequestFrame()
         // Large values that the transaction itself creates, by the hashes of their keys.
         var created = SortedMap<UInt64, Int>()
+        var extended = ExtendedStrings()
         for position in TransactionRequest.queued(in: request) ?? 0..<0 {
             let word = request[position]
             guard case .command? = TransactionRequest.Queued(word),
@@ -148,6 +149,16 @@ extension CommandExecutor {
                     created[target] = bytes.count / keys.count + one.byteCount
                 }
             }
+            if one.byteCount > 0, table.commands[row].traits.contains(.extendsString),
+                let key = keyHashes(of: command, row: row, in: context.database)?.first
+            {
+                one.byteCount = extended.add(one.byteCount, to: key)
+            } else if !extended.isEmpty, table.rows[row].kind.isWrite,
+                table.rows[row].mayRunScript || table.rows[row].keys.onlyIndex(in: command) == nil
+            {
+                // It may rename one of them.
+                extended = ExtendedStrings()
+            }
             sum.byteCount += one.byteCount
             sum.scriptByteCount += one.scriptByteCount
             sum.copyCount += one.copyCount
@@ -156,6 +167,22 @@ extension CommandExecutor {
             }
         }
         return sum
+    }
+}
+
+/// What a transaction's commands were charged for extending each string. All are weighed against the state before the transaction.
+private struct ExtendedStrings {
+    private var charged = SortedMap<UInt64, Int>()
+
+    var isEmpty: Bool { charged.isEmpty }
+
+    /// Returns the part of `byteCount` that no earlier command on this key has been charged.
+    mutating func add(_ byteCount: Int, to keyHash: UInt64) -> Int {
+        guard let earlier = charged[keyHash] ?? (charged.count < trackedKeyLimit ? 0 : nil) else {
+            return byteCount
+        }
+        charged[keyHash] = max(earlier, byteCount)
+        return max(0, byteCount - earlier)
     }
 }
 
