@@ -17,6 +17,7 @@ struct ShippedRound {
     struct Votes {
         fileprivate(set) var replies: [[UInt8]]
         fileprivate(set) var predecessors: [UInt32] = []
+        fileprivate var replyByteCount = 0
         fileprivate(set) var isAborted = false
         fileprivate(set) var isTooLarge = false
         /// Set if one of the owners has no memory left.
@@ -186,7 +187,12 @@ struct ShippedRound {
             // An abort needs only the vote that causes it.
             guard !members[member].votes.isAborted else { continue }
             if let replies {
-                members[member].votes.replies[part] = replies
+                members[member].votes.replyByteCount += replies.count
+                if members[member].votes.replyByteCount > PartVotes.replyByteLimit {
+                    members[member].votes.isTooLarge = true
+                } else {
+                    members[member].votes.replies[part] = replies
+                }
                 members[member].votes.predecessors += predecessors
             } else {
                 members[member].votes.isAborted = true

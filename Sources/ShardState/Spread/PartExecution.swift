@@ -18,7 +18,7 @@ struct PartExecution {
     /// Past these, the home shard borrows the keys instead. Admission can't weigh shipped commands, their replies enter the home
     /// shard's log, and a slow owner is taken for a failed one.
     private static let trialLimit = (
-        madeByteCount: 4 << 20, replyByteCount: 64 << 20, work: 256 << 20
+        madeByteCount: 4 << 20, replyByteCount: PartVotes.replyByteLimit, work: 256 << 20
     )
     private static let workOfKey = 512
     private static let workOfRemovedByte = 8

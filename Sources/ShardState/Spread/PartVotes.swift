@@ -2,6 +2,9 @@ import Primitives
 
 /// An owner's reply to `prepare` or `peek`. It is never stored.
 package struct PartVotes {
+    /// The most that the replies of one part, or of all parts of a transaction, may take: they enter the home shard's log.
+    package static let replyByteLimit = 64 << 20
+
     /// For `prepare`, its entry. For `peek`, the last entry that was applied in full.
     package internal(set) var index: UInt64 = 0
     var rulesVersion: UInt64 = 0

@@ -113,7 +113,9 @@ package struct TransactionPlan {
             if routes.count < queued.lowerBound {
                 mayAbort = true
                 let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)
-                add(word, as: .watched, keys: [[UInt8](copying: key)], needsMemory: false)
+                let family = KeyFamily.members(
+                    of: [UInt8](copying: key), includingDeadLetters: false)
+                add(word, as: .watched, keys: family, needsMemory: false)
             } else if !add(queued: word, &frame, executor) {
                 discardParts()
                 return true
