@@ -101,9 +101,18 @@ package struct SpreadRules: Equatable, Sendable {
 
     /// A rule that matches some key that begins with `start`.
     package func prefix(overlapping start: Span<UInt8>) -> String? {
+        prefixes(overlapping: start).first
+    }
+
+    /// All such rules, beginning with those that match every such key.
+    package func prefixes(overlapping start: Span<UInt8>) -> [String] {
         let name = [UInt8](copying: start).drop { $0 == UInt8(ascii: "{") }
-        let found = all.first { Self.matches(start, [$0]) } ?? all.first { $0.starts(with: name) }
-        return found.map { String(decoding: $0, as: UTF8.self) }
+        let longer = all.filter { $0.starts(with: name) && !Self.matches(start, [$0]) }
+        return prefixes(matching: start) + longer.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    package func prefixes(matching key: Span<UInt8>) -> [String] {
+        all.filter { Self.matches(key, [$0]) }.map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// A rule that may put `key` on another shard than a key that begins with `start`, or take both from the home shard.

@@ -14,7 +14,7 @@ import Topology
     @Test("are recent for ten minutes, and end with their rule") func window() {
         var meter = SpreadMeter()
         for minute in 0..<30 {
-            meter.note(error: CommandError.unservable("it scans", rule: "a:").text)
+            meter.note(error: CommandError.unservable("it scans", rules: ["a:"]).text)
             meter.note(error: CommandError.syntax.text)
             meter.tick(rules: ["a:"], now: at(seconds: 60 * minute))
         }
@@ -25,6 +25,19 @@ import Topology
         expect(meter.totals.rules["a:"]?.refusedCount, equals: 30)
         meter.tick(rules: [], now: at(seconds: 60 * 40))
         expect(meter.totals.isEmpty)
+    }
+
+    @Test("give the reason of the node with most refusals") func reason() {
+        func costs(_ objection: String, count: Int) -> SpreadCosts {
+            var meter = SpreadMeter()
+            for _ in 0..<count { meter.noteRefusal(by: "a:", objection: objection) }
+            meter.tick(rules: ["a:"], now: .zero)
+            return meter.recent
+        }
+        let total = SpreadCosts(summing: [
+            costs("it blocks", count: 9), costs("it scans", count: 1),
+        ])
+        expect(total.rules["a:"]?.objection, equals: "it blocks")
     }
 
     @Test("reach other nodes for the 16 worst rules") func report() throws {

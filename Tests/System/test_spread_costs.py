@@ -170,8 +170,7 @@ def test_the_status_counts_each_refusal_once_wherever_it_arrives(cluster, node):
             for request in [("BLPOP", "jobs:1", "jobs:2", 1), ("EVAL", scan, 0, 1), ("EVAL", scan, 0, 3_000_000),
                             ("SORT", "ids", "BY", "weight:*")]:
                 assert client.run(*request).startswith(b"-CROSSSLOT"), request
-            assert [client.run(command)[:3] for command in ("MULTI", "DBSIZE", "DISCARD")] == [b"+OK", b"-CR", b"+OK"]
-        expected = {"all:": 4, "it's:": 8, "jobs:": 4, "weight:": 4}
+        expected = {"it's:": 8, "jobs:": 4, "weight:": 4}
         for other in cluster.nodes:
             wait_until(lambda other=other: {rule: cost["refused"] for rule, cost in costs(other).items()} == expected, 30,
                        lambda other=other: f"all refusals are counted: {costs(other)}")
@@ -179,11 +178,15 @@ def test_the_status_counts_each_refusal_once_wherever_it_arrives(cluster, node):
         assert proxies.metric(proxy.admin, 'martlet_proxy_spread_refusals_total{prefix="jobs:"}') == 1
     assert proxies.metric(node, 'martlet_spread_refusals_total{prefix="quiet:"}') == 0
     worst = found(node, "problems", "spread-refusals")[0]
-    assert "8 in the last 10 minutes, because a script or transaction can't scan" in worst["what"]
+    assert "8 in the last 10 minutes, for example because a script or transaction can't scan" in worst["what"]
     assert f"WARNING: {worst['what']}\n    {worst['advice']}" in martlet(node, "cluster", "status").stdout
     wait_until(lambda: martlet(node, "health", "--cluster").returncode == 0, 60, "an upgrade may go on")
     spread(node, *shlex.split(worst["advice"].split(": ", 1)[1])[2:])
-    wait_until(lambda: set(costs(node)) == {"all:", "jobs:", "weight:"}, 30, "the removed rule is forgotten")
+    wait_until(lambda: set(costs(node)) == {"jobs:", "weight:"}, 30, "the removed rule is forgotten")
+    with connect(node) as client:
+        assert [client.run(command)[:3] for command in ("MULTI", "DBSIZE", "DISCARD")] == [b"+OK", b"-CR", b"+OK"]
+    wait_until(lambda: set(costs(node)) == {"all:", "jobs:", "quiet:", "weight:"}, 30, "every rule refuses a request for all keys")
+    assert total(cluster, 'martlet_spread_refusals_total{prefix="quiet:"}') == 1
 
 
 def test_the_status_names_the_rule_of_a_request_beyond_the_limits(cluster, node):

@@ -145,6 +145,46 @@ def test_a_slow_command_borrows_its_keys(nodes, client):
     wait_until(lambda: metric(nodes, "borrowed_bytes") >= before + 20_000, 30, "the values are counted")
 
 
+def test_large_replies_from_several_owners_do_not_enter_the_log(nodes, client):
+    client.mset(dict.fromkeys((A, B, C), "x" * (1 << 20)))
+    before = metric(nodes, "borrowed_bytes")
+    replies = run(client, ("INCR", "home"), *[("GET", key) for key in (A, B, C)] * 22)
+    assert replies[0] == 1 and [len(reply) for reply in replies[1:]] == [1 << 20] * 66
+    wait_until(lambda: metric(nodes, "borrowed_bytes") >= before + (3 << 20), 30, "the values are counted")
+
+
+def test_watched_dead_letters_are_frozen_with_their_stream(nodes, client):
+    stream = f"cache:{{{A}}}queue"
+    client.execute_command("STREAM.SET", stream, "GROUP", "workers", "MAXDELIVER", 1)
+    for _ in range(3):
+        client.delete("home")
+        entry = client.xadd(stream, {"job": 1})
+        client.xreadgroup("workers", "worker", {stream: ">"})
+        with raw(nodes, 1) as watcher, raw(nodes, 3) as busy:
+            watcher.run("WATCH", f"{stream}:dead")
+            # The script delays the other owner's vote.
+            busy.send_raw(harness.request(["EVAL", "redis.call('SET', KEYS[1], 1) for i = 1, 1e7 do end", "1", f"cache:{{{B}}}busy"]))
+            time.sleep(0.03)
+            watcher.send_raw(b"".join(map(harness.request, (["MULTI"], ["SET", "home", "1"], ["INCR", B], ["EXEC"]))))
+            time.sleep(0.06)
+            assert client.execute_command("XNACK", stream, "workers", "FATAL", "IDS", 1, entry) == 1
+            has_committed = client.exists("home")
+            reply = [watcher.reply() for _ in range(4)][-1]
+            busy.reply()
+        assert has_committed or not reply.startswith(b"*2"), "the transaction committed after its watched key had changed"
+
+
+def test_a_refusal_names_every_rule_that_causes_it(nodes, client):
+    spread(nodes, "--add", "cache:jobs:", "--add", "page:")
+    try:
+        with pytest.raises(redis.ResponseError, match="--remove 'cache:' --remove 'cache:jobs:'$"):
+            client.blpop(["cache:jobs:1", "cache:jobs:2"], 1)
+        with pytest.raises(redis.ResponseError, match="--remove 'cache:' --remove 'cache:jobs:' --remove 'page:'"):
+            client.eval("return redis.call('DBSIZE')", 0)
+    finally:
+        spread(nodes, "--remove", "cache:jobs:", "--remove", "page:")
+
+
 def test_a_read_only_transaction_is_not_logged(nodes, client):
     names = [f"cache:{number}" for number in range(400)] + ["home"]
     client.mset(dict.fromkeys(names[::2], "v"))

@@ -70,7 +70,7 @@ package struct SpreadStatus: Codable, Equatable, Sendable {
             Problem(
                 .spreadRefusals, severity: .warning,
                 what: "The spread rule '\(cost.prefix)' refuses requests: "
-                    + "\(cost.refused) in \(Self.period), because \(cost.reason ?? "they span shards")",
+                    + "\(cost.refused) in \(Self.period), for example because \(cost.reason ?? "they span shards")",
                 advice: "Change the application, or remove the rule: \(cost.undo)")
         }
         guard let stalled else { return refusals }
@@ -95,7 +95,7 @@ package struct SpreadStatus: Codable, Equatable, Sendable {
                     "The spread rule '\(cost.prefix)' makes requests slow: in \(Self.period), \(cost.costly) have used at least "
                     + "\(SpreadCosts.costlyKeyCount) keys or \(SpreadCosts.costlyByteCount >> 10) KB across shards",
                 advice:
-                    "Give the keys of each request one hash tag, or remove the rule: \(cost.undo)"
+                    "Spread all keys of each request under one hash tag, or remove the rule: \(cost.undo)"
             )
         }
     }

@@ -264,9 +264,10 @@ extension LoopCore {
         case .save, .shutdown: return CommandError("ERR Command not allowed inside a transaction")
         case .flushall, .flushdb, .dbsize, .keys, .scan, .randomkey:
             if isStandaloneClient,
-                let rule = services.cluster.spreadRules.prefix(overlapping: Span())
+                case let rules = services.cluster.spreadRules.prefixes(overlapping: Span()),
+                !rules.isEmpty
             {
-                return .unservable("'\(name)' can't be queued while keys are spread", rule: rule)
+                return .unservable("'\(name)' can't be queued while keys are spread", rules: rules)
             }
             return CommandError(
                 "ERR '\(name)' can't be queued here: it concerns several shards, and a transaction one"

@@ -294,7 +294,7 @@ struct KeyGate {
             return .refuse(
                 .unservable(
                     "a pattern of SORT can't be used with keys of other shards",
-                    rule: machine.spreadRules.prefixes.first))
+                    rules: machine.spreadRules.prefixes))
         }
         if ownership.usesAllKeys, hasUnappliedStep || !machine.ledger.isEmpty { return .wait }
         if ownership.isMisrouted {
@@ -581,6 +581,6 @@ struct KeyGate {
     private static func endlessScript(_ keys: [[UInt8]], _ rules: SpreadRules) -> CommandError {
         .unservable(
             "the script needed other undeclared spread keys in each of \(RequestChains.runLimit) runs",
-            rule: keys.last.flatMap { rules.prefix(overlapping: $0.span) })
+            rules: keys.last.map { rules.prefixes(matching: $0.span) } ?? [])
     }
 }

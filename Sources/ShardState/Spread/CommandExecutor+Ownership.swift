@@ -76,13 +76,13 @@ extension CommandExecutor {
     package func refusal(ofBlocking request: borrowing Request, _ row: Int, by rules: SpreadRules)
         -> CommandError
     {
-        var rule: String?
+        var matching: [String] = []
         for index in table.rows[row].keys.indices(in: request) ?? []
         where rules.placement(of: request[index]) != .home {
-            rule = rules.prefix(overlapping: request[index])
+            matching += rules.prefixes(matching: request[index]).filter { !matching.contains($0) }
         }
         return .unservable(
-            "a blocking command can't wait for spread keys in several hash slots", rule: rule)
+            "a blocking command can't wait for spread keys in several hash slots", rules: matching)
     }
 
     @inline(always)

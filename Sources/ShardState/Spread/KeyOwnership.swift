@@ -172,7 +172,7 @@ package struct KeyOwnership {
             guard let rule = machine.spreadRules.prefix(overlapping: prefix.span) else { continue }
             refusal =
                 machine.spreadRules.goal.contains(rule)
-                ? .unservable("a search index can't cover spread keys", rule: rule)
+                ? .unservable("a search index can't cover spread keys", rules: [rule])
                 : CommandError(
                     "TRYAGAIN the keys of the rule '\(rule)' are still moving back; martlet spread shows the progress"
                 )
@@ -197,7 +197,7 @@ package struct KeyOwnership {
                 continue
             }
             if let rule = rule(ofElementsOf: request[1], suffix: pattern.extracting(1...)) {
-                refusal = .unservable(objection, rule: rule)
+                refusal = .unservable(objection, rules: [rule])
             } else if !machine.isHome {
                 hasForeignKey = true
             }
@@ -260,7 +260,8 @@ package struct KeyOwnership {
                 usesAllKeys = true
             }
         case .spread?, .moving?, nil:
-            refusal = .unservable(objection, rule: machine.spreadRules.prefix(overlapping: start))
+            refusal = .unservable(
+                objection, rules: machine.spreadRules.prefixes(overlapping: start))
         }
     }
 }

@@ -8,11 +8,11 @@ import Topology
 extension SpreadMeter {
     private static var sampleCount: Int { 64 }
 
-    /// Counts an error reply if it is a ``CommandError/unservable(_:rule:)``.
+    /// Counts an error reply if it is a ``CommandError/unservable(_:rules:)``.
     @inline(never)
     package mutating func note(error text: String) {
-        guard let (objection, rule) = CommandError.parts(ofUnservable: text) else { return }
-        noteRefusal(by: rule, objection: objection)
+        guard let (objection, rules) = CommandError.parts(ofUnservable: text) else { return }
+        for rule in rules { noteRefusal(by: rule, objection: objection) }
     }
 
     /// Counts a refusal whose text may name no rule, under the rule of the request's first spread key.
@@ -72,18 +72,22 @@ extension CommandError {
     private static let unservableCode = "CROSSSLOT "
     private static let unservableRemedy =
         ". Nothing was written. To allow it, run martlet spread --remove '"
+    private static let ruleSeparator = "' --remove '"
 
-    /// The refusal of a request that a rule makes impossible.
-    package static func unservable(_ objection: String, rule: String?) -> Self {
-        CommandError("\(unservableCode)\(objection)\(unservableRemedy)\(rule ?? "PREFIX")'")
+    /// The refusal of a request that these rules make impossible.
+    package static func unservable(_ objection: String, rules: [String]) -> Self {
+        let names = rules.isEmpty ? "PREFIX" : rules.joined(separator: ruleSeparator)
+        return CommandError("\(unservableCode)\(objection)\(unservableRemedy)\(names)'")
     }
 
-    fileprivate static func parts(ofUnservable text: String) -> (objection: String, rule: String)? {
+    fileprivate static func parts(ofUnservable text: String) -> (
+        objection: String, rules: [String]
+    )? {
         guard text.hasPrefix(unservableCode), let remedy = text.firstRange(of: unservableRemedy)
         else { return nil }
         return (
             String(text[..<remedy.lowerBound].dropFirst(unservableCode.count)),
-            String(text[remedy.upperBound...].dropLast())
+            text[remedy.upperBound...].dropLast().split(separator: ruleSeparator).map { String($0) }
         )
     }
 }

@@ -49,8 +49,15 @@ package struct SpreadCosts: Equatable, Sendable {
 
     package init() {}
 
+    /// A rule keeps the objection of the part with most of its refusals.
     package init(summing parts: [Self]) {
         for part in parts { add(part) }
+        for prefix in rules.keys {
+            let most = parts.compactMap { $0.rules[prefix] }.max {
+                $0.refusedCount < $1.refusedCount
+            }
+            rules[prefix]?.objection = most?.objection ?? ""
+        }
     }
 
     package static func isCostly(keyCount: Int, byteCount: Int) -> Bool {
