@@ -260,9 +260,13 @@ package final class SnapshotDirectory: @unchecked Sendable {
         if let place = read.firstIndex(where: { $0.group == group && $0.index == index }) {
             open = read.remove(at: place)
         } else {
-            let name = path(of: .snapshot(group, index))
-            guard try FileSystem.exists(name) else { return nil }
-            open = try OpenFile(group, index, name, O_RDONLY)
+            do throws(SystemError) {
+                open = try OpenFile(group, index, path(of: .snapshot(group, index)), O_RDONLY)
+            } catch {
+                // The disk thread removes superseded snapshots at any time.
+                guard error.code == ENOENT else { throw error }
+                return nil
+            }
         }
         let bytes = try open.file.read(byteCount, at: offset)
         // After its last bytes a file is closed; a further read opens it again.

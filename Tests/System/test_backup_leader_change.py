@@ -1,9 +1,12 @@
-"""A backup whose shard gets another leader while the snapshot is being taken."""
+"""A backup whose shard gets another leader, or another snapshot, before the first one is read."""
+import pathlib
 import socket
 import subprocess
 import threading
 
 import harness
+import pytest
+from counting import compile_library
 
 
 def serve_as_former_leader(listener: socket.socket, nodes: harness.LocalCluster, chunks: list[bytes]) -> None:
@@ -34,3 +37,11 @@ def test_backup_stays_with_the_node_that_took_the_snapshot() -> None:
                        check=True, timeout=120)
         subprocess.run([harness.MARTLET, "restore", "--verify", file], check=True, timeout=120)
         assert sum(map(len, chunks)) > 1_000_000
+
+
+def test_a_node_survives_the_removal_of_a_snapshot_that_it_opens(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LD_PRELOAD", str(compile_library(tmp_path, harness.ROOT / "Tests/System/shims/vanishing_snapshots.c")))
+    with harness.cluster(1, ["cluster.shards=1"]) as nodes, nodes.connect() as client:
+        assert client.run("SET", "key", "value") == b"+OK\r\n"
+        harness.wait_until(lambda: client.run("BACKUP.READ", 0, 1, 0).startswith(b"-NOSNAPSHOT"), 10, "the snapshot is reported gone")
+        assert client.run("INCR", "count") == b":1\r\n"
