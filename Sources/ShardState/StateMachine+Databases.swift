@@ -160,11 +160,14 @@ extension StateMachine {
         }
         mayHaveGarbage = true
         if sideWalk.writeBlock(byteBudget: byteBudget) { return false }
-        if keyspace.isSnapshotUnderWay {
-            _ = keyspace.continueSnapshot(byteBudget: byteBudget)
-        } else {
-            let current = numberedDatabases.first { $0.keyspace.isSnapshotUnderWay }
-            _ = current?.keyspace.continueSnapshot(byteBudget: byteBudget)
+        // A removed value doesn't count while the snapshot holds it, so it must not start to when the snapshot releases it.
+        excuseGarbage {
+            if keyspace.isSnapshotUnderWay {
+                _ = keyspace.continueSnapshot(byteBudget: byteBudget)
+            } else {
+                let current = numberedDatabases.first { $0.keyspace.isSnapshotUnderWay }
+                _ = current?.keyspace.continueSnapshot(byteBudget: byteBudget)
+            }
         }
         mayBeInSnapshot = isSnapshotUnderWay
         return !mayBeInSnapshot

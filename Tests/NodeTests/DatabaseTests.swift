@@ -74,6 +74,20 @@ import Testing
         expect(restored.numberedDatabases[3].keyspace.keyCount, equals: 300)
     }
 
+    @Test("a removed value that a snapshot releases does not start to count toward maxmemory")
+    func releasedBySnapshot() {
+        let (machine, key) = (Self.machine(), Array("large".utf8))
+        let database = machine.numberedDatabases[0]
+        Self.set("large", String(repeating: "x", count: 16 << 20), in: &database.keyspace)
+        _ = machine.beginSnapshot()
+        var place = database.keyspace.locate(key.span, now: 0)
+        database.keyspace.remove(&place)
+        expect(machine.countedGarbageByteCount, equals: 0)
+        while !machine.continueSnapshot(byteBudget: 1 << 20) {}
+        expect(machine.garbageByteCount > 8 << 20)
+        expect(machine.countedGarbageByteCount, equals: 0)
+    }
+
     @Test("the digest of the walk tells states apart by database")
     func digest() throws {
         func digest(_ machine: StateMachine) throws -> UInt64 {

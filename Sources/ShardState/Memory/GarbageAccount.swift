@@ -13,7 +13,7 @@ struct GarbageAccount {
 }
 
 extension ReplicatedState {
-    /// Keeps the garbage that `body` makes from counting, because it only drops copies: the data has not grown, and writes would be refused.
+    /// Keeps the garbage that `body` makes from counting. For memory that did not count before: the data has not grown, and writes would be refused.
     package func excuseGarbage(of body: () -> Void) {
         let before = unfreedByteCount
         garbage.excusedByteCount = min(garbage.excusedByteCount, before)
