@@ -39,7 +39,7 @@ import Testing
         #expect(forced.hasReplacedEntries && !forced.splices(pages(of: logs)))
     }
 
-    @Test("notices histories that went on with alternating terms") func spliced() {
+    @Test("notices histories that continued with alternating terms") func spliced() {
         let logs: [[Run]] = [[(1, 1...8), (3, 9...12)], [(1, 1...5), (2, 6...20)]]
         #expect(merge(logs, proofs: [(3, 12), (2, 20)]).splices(pages(of: logs)))
         #expect(!merge(logs, proofs: [(3, 12)]).splices(pages(of: logs)))

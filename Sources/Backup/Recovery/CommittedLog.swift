@@ -56,7 +56,7 @@ struct CommittedLog {
         return end
     }
 
-    /// Whether an entry follows another one here than in its own log, because two histories went on with alternating terms.
+    /// Whether an entry follows another one here than in its own log, because two histories continued with alternating terms.
     func splices(_ logs: [[Page]]) -> Bool {
         logs.contains { log in
             zip(log, log.dropFirst()).contains { before, after in

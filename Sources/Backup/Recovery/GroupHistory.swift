@@ -67,7 +67,7 @@ final class GroupHistory {
         guard !log.splices(findings.logs) else {
             throw BackupFailure.refused(
                 "these directories have diverging histories of \(ClusterHistory.names(of: [group])), as when both sides "
-                    + "go on after a forced recovery: give only those of one side")
+                    + "continue after a forced recovery: give only those of one side")
         }
         if group.isChild {
             // A split records the child's first state as a snapshot, which may never get a file.
