@@ -163,6 +163,7 @@ extension Replicas {
         // that the round brings.
         if services.connections[requester.session].wasReplyHeld
             || shards[shard].roundReads.count >= mostReadsBeforeLease
+            || services.cluster.spreads(location.database) && shards[shard].hasBoundReads
             || services.connections.probesReplies
                 && services.holdsLargeReplies(to: requester.session),
             services.settings.raft.leaseMilliseconds > 0, shards[shard].raft.leaseEnd > .zero,
@@ -486,5 +487,5 @@ extension Replicas {
 /// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
 private var inlineWorkWithoutLog: Int { 1 << 30 }
 
-/// How many reads a shard keeps for the round that will renew its lease.
-private let mostReadsBeforeLease = 32
+/// How many reads a shard keeps for the round that will renew its lease. Their replies can exceed the client budget.
+private let mostReadsBeforeLease = 4

@@ -475,6 +475,12 @@ package struct Shard: ~Copyable {
         }
     }
 
+    /// Whether a read waits for an entry that is open or proposed.
+    var hasBoundReads: Bool {
+        !open.readBytes.isEmpty
+            || proposed[firstProposed...].contains { !$0.batch.readBytes.isEmpty }
+    }
+
     func openCommands(of kind: EntryCommandKind) -> [[UInt8]] {
         EntryPayload.commands(of: kind, in: payload.span)
     }

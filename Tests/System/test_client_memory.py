@@ -3,9 +3,11 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import re
 import select
+import signal
 import socket
 import threading
 import time
@@ -17,6 +19,7 @@ from harness import Closed, request, wait_until
 from messages import Client, connect
 from pipelines import leader_of
 from test_cluster_check import check
+from test_spread import spread
 
 MIB = 1 << 20
 # A small entry cache keeps replicated requests out of the measured growth.
@@ -164,6 +167,31 @@ def test_slow_readers(server):
     # Without requests the shard falls asleep, and its lease ends while reads are held.
     time.sleep(STALL_SECONDS)
     watch.wait_for_evictions(crowd, CROWD // 10)
+
+
+@pytest.mark.parametrize("has_rule", [False, True])
+def test_the_reads_that_wake_a_shard_stay_within_the_budget(has_rule):
+    with harness.cluster(3, SETTINGS) as nodes, contextlib.ExitStack() as stack:
+        nodes.hold_leaders()
+        if has_rule:
+            spread(nodes, "--add", "cache:")
+        leader = nodes.nodes[leader_of(nodes) - 1]
+        server = Server(leader["plain_port"], leader["pid"], pathlib.Path(leader["dir"]) / "node.log", stack)
+        client = server.connect()
+        set_budget(client, SMALL_BUDGET)
+        store(client, 4 * MIB)
+        crowd = [server.connect_slowly() for _ in range(40)]
+        watch = Watch(server, SMALL_BUDGET)
+        # The lease ends, and the paused followers make all reads wait for the same round of heartbeats.
+        time.sleep(STALL_SECONDS)
+        with contextlib.ExitStack() as paused:
+            for pid in {node["pid"] for node in nodes.nodes} - {server.pid}:
+                os.kill(pid, signal.SIGSTOP)
+                paused.callback(os.kill, pid, signal.SIGCONT)
+            for reader in crowd:
+                reader.send_raw(request(["GET", "page"]))
+            assert client.ask("PING") == "PONG"
+        watch.wait_for_evictions(crowd, 1)
 
 
 def test_held_reads_stay_within_the_budget_when_their_node_becomes_the_leader():
