@@ -9,7 +9,7 @@ import Glibc
 ///
 /// Safe because it alone has the buffer, and copies no more into it than there is room for.
 @safe package struct DirectAppender: ~Copyable {
-    private static let blockByteCount = 4096
+    fileprivate static let blockByteCount = 4096
     /// The most that one call of the system gets.
     private static let chunkByteCount = 1 << 20
 
@@ -114,5 +114,28 @@ import Glibc
             throw .last("write \(file.path) at \(offset)")
         }
         return count == whole
+    }
+}
+
+extension File {
+    /// Writes `bytes` at the start of a block, with zeros up to the end of the last one, past the page cache where that is possible. The
+    /// descriptor is then only good for such writes.
+    package func overwriteBlocks(with bytes: Span<UInt8>, at offset: Int) throws(SystemError) {
+        let block = DirectAppender.blockByteCount
+        let whole = (bytes.count + block - 1) / block * block
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: whole, alignment: block)
+        defer { unsafe buffer.deallocate() }
+        unsafe buffer.initializeMemory(as: UInt8.self, repeating: 0)
+        unsafe bytes.withUnsafeBytes { unsafe buffer.copyMemory(from: $0) }
+        let descriptor = descriptor
+        if martlet_set_direct(descriptor, 1) == 0 {
+            let count = uninterrupted {
+                unsafe pwrite(descriptor, buffer.baseAddress, whole, off_t(offset))
+            }
+            if count == whole { return }
+            guard count >= 0 || errno == EINVAL else { throw .last("write \(path) at \(offset)") }
+            _ = martlet_set_direct(descriptor, 0)
+        }
+        try write(bytes, at: offset)
     }
 }

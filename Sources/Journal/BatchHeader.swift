@@ -67,6 +67,14 @@ struct BatchHeader: Equatable, Sendable {
 }
 
 extension BatchHeader {
+    /// The intact header at `place`, whatever offset it was made for.
+    init?(copyAt place: Int, of bytes: [UInt8]) {
+        guard place >= 0, bytes.count - place >= Self.byteCount,
+            let offset = UInt32(exactly: load(UInt64.self, bytes, place + 24))
+        else { return nil }
+        self.init(at: place, of: bytes, readFrom: Int(offset) - place)
+    }
+
     /// The header at `offset`, if an intact one is there that was written to that very offset.
     /// `bytes` are those of the segment from `start` on.
     init?(at offset: Int, of bytes: [UInt8], readFrom start: Int = 0) {

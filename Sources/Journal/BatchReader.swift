@@ -2,7 +2,7 @@ import Primitives
 
 /// Finds the batches of one segment in its file's bytes.
 struct BatchReader {
-    let bytes: [UInt8]
+    var bytes: [UInt8]
     let sequence: UInt64
     let segmentID: UInt64
 

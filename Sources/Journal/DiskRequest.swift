@@ -18,6 +18,14 @@ package enum DiskRequest: Equatable, Sendable {
     case remove(WALFile)
 }
 
+/// An fsync of a segment that runs beside the ``DiskRequest``s, after a write of `bytes` if there are any. That write shares no block
+/// with another, and may pad its last block.
+package struct SegmentSync: Equatable, Sendable {
+    package let segment: UInt64
+    package var offset = 0
+    package var bytes: [UInt8] = []
+}
+
 /// How a ``DiskRequest`` ended. A failed one is never repeated: it ends the process (docs/decisions/0004).
 package enum DiskOutcome: Equatable, Sendable {
     case done

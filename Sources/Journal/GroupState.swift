@@ -122,7 +122,9 @@ struct GroupState: Equatable, Sendable {
         var state = self
         switch fault {
         case .voteLostOnRecycle: state.hardState.vote = nil
-        case .rottenTakenForTorn, .checkpointForgetsTruncation, nil: break
+        case .rottenTakenForTorn, .checkpointForgetsTruncation, .batchKeptBehindTornOne,
+            .overlapSlotsIgnored, nil:
+            break
         }
         return state
     }

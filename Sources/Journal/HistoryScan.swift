@@ -82,11 +82,13 @@ package struct HistoryScan {
             throw DecodingFailure(what: "format \(version)", offset: 0)
         }
         guard case .valid(let header) = reading, header.sequence == sequence else { return }
-        let reader = BatchReader(bytes: bytes, sequence: sequence, segmentID: header.id)
+        var reader = BatchReader(bytes: bytes, sequence: sequence, segmentID: header.id)
         var offset = SegmentHeader.byteCount
-        while let batch = try? reader.batch(at: offset, limit: bytes.count, number: nil) {
+        while let batch = reader.batchOrCopy(at: offset) {
             if offset == SegmentHeader.byteCount { begin(header) }
-            for record in batch.records { try take(record, of: bytes, in: batch.header.range) }
+            for record in batch.records {
+                try take(record, of: reader.bytes, in: batch.header.range)
+            }
             offset = batch.header.end
             previous = SegmentLink(sequence: sequence, id: header.id, end: offset)
         }

@@ -17,6 +17,16 @@ package struct LogPage: Equatable, Sendable {
     package let term: Term
     package internal(set) var range: SegmentRange
 
+    /// Picks the entries out of the whole segment, where a crash may have left some of them only in an overlap slot.
+    package func entries(of group: GroupID, inSegment bytes: [UInt8]) -> [LogEntry]? {
+        guard case .valid(let header) = SegmentHeader.read(from: bytes),
+            range.bytes.upperBound <= bytes.count
+        else { return nil }
+        var reader = BatchReader(bytes: bytes, sequence: range.segment, segmentID: header.id)
+        for copy in reader.copies { _ = reader.batchOrCopy(at: copy.header.offset) }
+        return entries(of: group, in: Array(reader.bytes[range.bytes]))
+    }
+
     /// Picks the entries out of what was read at ``range``. That also holds other groups' records, and truncated entries.
     ///
     /// - Returns: `nil` unless all entries are there and intact.

@@ -7,6 +7,8 @@ import Primitives
 struct UnprovenTail: Sendable {
     var offset = 0
     var bytes: [UInt8] = []
+    /// Whether some of the bytes come from an overlap slot, and are not in their place on disk.
+    var hasCopy = false
 }
 
 /// Reads a WAL's segments, oldest first, and keeps what they say.
@@ -51,6 +53,8 @@ struct Replay {
     var lostGroups = false
     /// What the next batch must be numbered, if that is known.
     private var nextNumber: UInt64?
+    /// Where the first batch belongs that was read from an overlap slot. Only the last segment has any.
+    private var firstCopy: Int?
 
     /// - Parameters:
     ///   - settings: Of the WAL.
@@ -79,7 +83,7 @@ struct Replay {
     ///   - bytes: The whole file.
     /// - Throws: ``WALError/inconsistent(file:offset:group:what:)``.
     mutating func read(_ link: SegmentSurvey.Link, bytes: [UInt8]) throws(WALError) {
-        let reader = BatchReader(
+        var reader = BatchReader(
             bytes: bytes, sequence: link.sequence, segmentID: link.header.id)
         let limit = min(link.end ?? bytes.count, bytes.count)
         var offset = SegmentHeader.byteCount
@@ -94,41 +98,64 @@ struct Replay {
                 corruption = error
             }
             if let corruption, link.end == nil,
-                endsTorn(at: offset, corruption, reader, isProven: link.isProven)
+                let later = headersBehindTornWrite(at: offset, reader, isProven: link.isProven)
             {
-                break
+                guard let next = restoreCopy(at: offset, &reader) else {
+                    noteCut(at: offset, corruption, reader, hasLaterBatches: !later.isEmpty)
+                    break
+                }
+                (offset, firstCopy) = (next, firstCopy ?? next)
+                continue
             }
             guard let batch else {
                 offset = skipCorruption(at: offset, limit: limit, corruption, reader, link)
                 continue
             }
-            try apply(batch, bytes: bytes, isFirst: offset == SegmentHeader.byteCount)
+            try apply(batch, bytes: reader.bytes, isFirst: offset == SegmentHeader.byteCount)
             offset = batch.header.end
         }
         noteLength(link, bytes)
         end = offset
         let proven = min(
-            end, lastHeader.map { $0.sequence == link.sequence ? $0.syncedThrough : 0 } ?? 0)
+            firstCopy ?? end, end,
+            lastHeader.map { $0.sequence == link.sequence ? $0.syncedThrough : 0 } ?? 0)
         unproven = UnprovenTail(
-            offset: proven, bytes: Array(bytes[min(proven, bytes.count)..<min(end, bytes.count)]))
+            offset: proven,
+            bytes: Array(reader.bytes[min(proven, bytes.count)..<min(end, bytes.count)]),
+            hasCopy: firstCopy != nil)
     }
 
-    /// Whether the WAL ends before the corruption, because nothing there was ever known to be on disk.
-    private mutating func endsTorn(
-        at offset: Int, _ corruption: BatchReader.Corruption, _ reader: BatchReader, isProven: Bool
-    ) -> Bool {
+    /// The intact headers after an invalid batch; `nil` if it was once known to be on disk, and so is corrupt rather than torn.
+    private func headersBehindTornWrite(at offset: Int, _ reader: BatchReader, isProven: Bool)
+        -> [BatchHeader]?
+    {
         let later = reader.headers(after: offset)
         // Where a segment is proven, its first batch is.
         let proven = max(
             later.map(\.syncedThrough).max() ?? 0, isProven ? SegmentHeader.byteCount + 1 : 0)
-        guard offset >= proven || settings.fault == .rottenTakenForTorn else { return false }
+        return offset >= proven || settings.fault == .rottenTakenForTorn ? later : nil
+    }
+
+    /// Returns the offset at which the log continues with a copy, if it does. The copy of a batch behind a torn one never counted.
+    private mutating func restoreCopy(at offset: Int, _ reader: inout BatchReader) -> Int? {
+        if settings.fault != .overlapSlotsIgnored, reader.restoreCopy(at: offset) { return offset }
+        guard settings.fault == .batchKeptBehindTornOne,
+            let later = reader.copies.map(\.header.offset).first(where: { $0 > offset })
+        else { return nil }
+        nextNumber = nil
+        return later
+    }
+
+    private mutating func noteCut(
+        at offset: Int, _ corruption: BatchReader.Corruption, _ reader: BatchReader,
+        hasLaterBatches: Bool
+    ) {
         // The remains of an earlier use of the file are no sign of a write.
-        guard reader.header(at: offset) != nil || !later.isEmpty else { return true }
+        guard reader.header(at: offset) != nil || hasLaterBatches else { return }
         endsWithCleanStop = false
         report.cut = RecoveryReport.Cut(
             file: .segment(reader.sequence), offset: offset, what: corruption.what,
             corruptionOffset: corruption.range.lowerBound)
-        return true
     }
 
     /// Skips a batch whose header is bad.
@@ -285,7 +312,8 @@ struct Replay {
             record, keepsLog: keepsLog, moment: header.moment, bootID: header.bootID,
             fault: settings.fault)
         groups[valueAt: place].log.apply(change, in: header.range, recordEnd: end)
-        if let deferral, deferral.appliesTo(group) {
+        // The payloads of a copy can't be read from their places.
+        if let deferral, deferral.appliesTo(group), firstCopy == nil {
             groups[valueAt: place].log.deferPayloads(beyond: settings.heldByteCount, deferral)
         }
     }

@@ -84,4 +84,8 @@ package enum WALFault: UInt8, Sendable {
     case rottenTakenForTorn = 2
     /// A checkpoint says that a log is as long as it was before it was truncated.
     case checkpointForgetsTruncation = 3
+    /// Recovery keeps the copy of an overlapping batch although the write before it is torn.
+    case batchKeptBehindTornOne = 4
+    /// Recovery ignores the overlap slots.
+    case overlapSlotsIgnored = 5
 }

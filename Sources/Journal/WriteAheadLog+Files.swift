@@ -53,7 +53,7 @@ extension WriteAheadLog {
     private func isShort(of byteCount: Int) -> Bool {
         if awaitsRoom || isWriteRefused { return true }
         guard isFull, spare == nil, let active else { return false }
-        return active.byteCount - active.tail - openByteCount <= byteCount
+        return active.limit - active.tail - openByteCount <= byteCount
     }
 
     /// Whether the open batch waits for a file to go into, for which the disk has no room.
@@ -159,6 +159,8 @@ extension WriteAheadLog {
 
     private mutating func trimLast(into requests: inout [DiskRequest]) {
         guard awaitsRoom, making?.mayTrim == true, let unusedEnd else { return }
+        // The trim would erase the only copy of a batch.
+        if unproven.hasCopy { writeUnproven(to: unusedEnd.sequence, into: &requests) }
         // Up to there it is written once more.
         let offset = roundedUp(unusedEnd.end)
         request(.trim(segment: unusedEnd.sequence, from: offset), into: &requests)

@@ -11,8 +11,8 @@ extension WriteAheadLog {
     ///   - now: Written with the batch.
     ///   - requests: Receives what the disk must do.
     /// - Returns: The batch's number, counted from 1 in this run, or `nil` when there is nothing to
-    ///   write, or no file to write it to: then the batch stays open, and ``canFlush`` is false until
-    ///   there is one. It is durable once ``durableBatch`` has reached it.
+    ///   write, or it has to wait for a file or for the end of the present segment: then the batch stays
+    ///   open, and ``canFlush`` is false until then. It is durable once ``durableBatch`` has reached it.
     package mutating func flush(now: Moment, into requests: inout [DiskRequest]) -> UInt64? {
         precondition(canFlush, "a batch is being written, or there is no file to write it to")
         guard hasOpenRecords else { return nil }
@@ -27,9 +27,13 @@ extension WriteAheadLog {
         var segment: Segment
         var isBeginning = false
         if let active, active.hasRoom(recordByteCount: recordByteCount),
-            !isOutOfSegments || fitted == nil
+            !isOutOfSegments || fitted == nil || overlap.hasWaitingBatch
         {
             segment = active
+            if overlap.hasWaitingBatch { (bytes, mustSync) = (overlap.takeWaitingBatch(), true) }
+        } else if overlap.hasWaitingBatch {
+            appendWaitingBatch(now: now, into: &requests)
+            return nil
         } else {
             guard let file = nextFile(recordByteCount: recordByteCount, into: &requests) else {
                 return nil
@@ -74,7 +78,7 @@ extension WriteAheadLog {
     }
 
     /// Appends a batch of `front`, which repeats what is known, and `records`, which are applied.
-    private mutating func append(
+    mutating func append(
         _ front: [StoredRecord], _ records: [WALRecord], recordByteCount: Int,
         to segment: inout Segment, now: Moment, bytes: inout [UInt8], mustSync: inout Bool
     ) {
@@ -213,7 +217,7 @@ extension WriteAheadLog {
         let front = checkpoints() + carriedEntries(to: file.sequence, byteCount: rest)
         let segment = Segment(
             sequence: file.sequence, id: max(1, generator.next()), byteCount: file.byteCount,
-            tail: SegmentHeader.byteCount)
+            limit: file.byteCount, tail: SegmentHeader.byteCount)
         SegmentHeader(
             durability: settings.durability, walID: walID, sequence: segment.sequence,
             id: segment.id, segmentByteCount: segment.byteCount, previous: previous
@@ -230,11 +234,14 @@ extension WriteAheadLog {
             guard active.syncedThrough < active.tail else { return }
             request(.sync(segment: active.sequence), into: &requests)
         } else if let previous {
-            request(
-                .write(
-                    segment: previous.sequence, offset: unproven.offset, bytes: unproven.bytes,
-                    sync: true), into: &requests)
-            unproven = UnprovenTail()
+            writeUnproven(to: previous.sequence, into: &requests)
         }
+    }
+
+    mutating func writeUnproven(to segment: UInt64, into requests: inout [DiskRequest]) {
+        let tail = exchange(&unproven, with: UnprovenTail())
+        request(
+            .write(segment: segment, offset: tail.offset, bytes: tail.bytes, sync: true),
+            into: &requests)
     }
 }

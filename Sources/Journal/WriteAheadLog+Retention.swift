@@ -18,12 +18,16 @@ extension WriteAheadLog {
 
     /// Its range leaves out a batch that is still being written, so the entries to be read must be durable.
     ///
-    /// - Returns: `nil` if the entry is gone, or is just being copied forward.
+    /// - Returns: `nil` if the entry is gone, or is just being copied forward, or is so far only in an overlap slot.
     package func page(of group: GroupID, holding index: LogIndex) -> LogPage? {
         guard var page = groups[group]?.pages.page(holding: index) else { return nil }
-        if isWriting, let lastBatch,
-            lastBatch.segment == page.range.segment
-        {
+        if !overlap.isSettled, let active, active.sequence == page.range.segment {
+            if let first = overlap.firstUnplacedIndex(of: group) {
+                guard index < first else { return nil }
+                page.last = min(page.last, first.previous)
+            }
+            page.range.bytes = page.range.bytes.clamped(to: 0..<active.syncedThrough)
+        } else if isWriting, let lastBatch, lastBatch.segment == page.range.segment {
             page.range.bytes = page.range.bytes.clamped(to: 0..<lastBatch.bytes.lowerBound)
         }
         return page.range.bytes.isEmpty ? nil : page

@@ -13,6 +13,8 @@ package struct WriteAheadLog: Sendable {
         let sequence: UInt64
         let id: UInt64
         let byteCount: Int
+        /// Where its batches must end: before the ``OverlapSlots``, once they have been used.
+        var limit: Int
         /// Where the next batch goes.
         var tail: Int
         /// How far it is known to be on disk.
@@ -20,7 +22,7 @@ package struct WriteAheadLog: Sendable {
 
         /// Whether a batch of such records fits after the tail.
         func hasRoom(recordByteCount: Int) -> Bool {
-            tail + BatchHeader.batchByteCount(recordByteCount: recordByteCount) <= byteCount
+            tail + BatchHeader.batchByteCount(recordByteCount: recordByteCount) <= limit
         }
     }
 
@@ -105,6 +107,9 @@ package struct WriteAheadLog: Sendable {
     var mustSyncOpenBatch = false
 
     var background = BackgroundSync()
+    var overlap = WriteOverlap()
+    /// Whether every release that may open this WAL reads the ``OverlapSlots``.
+    package var allowsOverlap = false
     var outstanding: Deque<Outstanding> = []
     /// Flushes are numbered from 1 on.
     var lastFlush: UInt64 = 0
@@ -185,7 +190,7 @@ package struct WriteAheadLog: Sendable {
     /// it is written, and on disk if it holds anything but plain entries.
     package var durableBatch: UInt64 {
         switch settings.durability {
-        case .sync: syncedFlush
+        case .sync: overlap.isSettled ? syncedFlush : overlap.durableFlush(after: syncedFlush)
         case .periodic: writtenFlush
         }
     }
@@ -272,6 +277,9 @@ package struct WriteAheadLog: Sendable {
     /// start begins a segment and would wait for it, and this one is no longer busy.
     package mutating func tick(now: Moment, into requests: inout [DiskRequest]) {
         retryRefused(now: now, into: &requests)
+        if !isWriting, overlap.isWaitingBatchDue(now: now.boot) {
+            appendWaitingBatch(now: now, into: &requests)
+        }
         if isAfterStart, isOpen,
             now.boot.milliseconds(since: startedAt) >= WALLimits.spareDelayMilliseconds
         {
@@ -319,8 +327,8 @@ package struct WriteAheadLog: Sendable {
     }
 
     mutating func reclaimIfSynced(into requests: inout [DiskRequest]) {
-        // A background fsync needs its file.
-        if mayReclaim, syncedFlush == lastFlush, lastFlush > 0, background.running == nil {
+        // A segment sync needs its file.
+        if mayReclaim, syncedFlush == lastFlush, lastFlush > 0, syncingSegment == nil {
             reclaim(into: &requests)
         }
     }
@@ -328,6 +336,7 @@ package struct WriteAheadLog: Sendable {
     private mutating func noteSynced(flush: UInt64, segment: UInt64, end: Int) {
         guard flush >= syncedFlush else { return }
         syncedFlush = flush
+        if !overlap.isSettled { overlap.noteSynced(through: flush) }
         if active?.sequence == segment { active?.syncedThrough = end }
     }
 
@@ -351,30 +360,35 @@ package struct WriteAheadLog: Sendable {
     /// each completion.
     package var syncsInBackground: Bool { background.isActive }
 
-    /// The segment whose background fsync is under way.
-    package var backgroundSyncSegment: UInt64? { background.running?.position.segment }
+    /// The segment whose ``SegmentSync`` is under way. There is at most one.
+    package var syncingSegment: UInt64? {
+        background.running?.position.segment ?? overlap.copying?.segment
+    }
 
     /// The last batch that must be durable before the group's periodic entries count.
     package func awaitedBatch(of group: GroupID) -> UInt64 { background.awaitedBatch(of: group) }
 
-    /// Returns the segment that the host must now sync, beside the ``DiskRequest``s and without delaying them.
-    package mutating func beginBackgroundSync(now: Instant) -> UInt64? {
-        guard let position = background.begin(after: syncRequestedFlush, now: now) else {
-            return nil
-        }
+    /// Returns the fsync that the host must now start.
+    package mutating func beginBackgroundSync(now: Instant) -> SegmentSync? {
+        guard overlap.copying == nil,
+            let position = background.begin(after: syncRequestedFlush, now: now)
+        else { return nil }
         (syncRequestedFlush, lastSync) = (position.flush, now)
-        return position.segment
+        return SegmentSync(segment: position.segment)
     }
 
-    /// That fsync has succeeded. Returns its duration in nanoseconds.
-    package mutating func endBackgroundSync(now: Instant, into requests: inout [DiskRequest])
-        -> UInt64
-    {
-        let duration = now.nanoseconds(since: background.running?.since ?? now)
+    /// The ``SegmentSync`` has succeeded, or the disk had no room for its bytes. Returns its duration in nanoseconds.
+    package mutating func endSegmentSync(
+        isWritten: Bool, now: Instant, into requests: inout [DiskRequest]
+    ) -> UInt64 {
+        defer { reclaimIfSynced(into: &requests) }
+        guard let since = background.running?.since else {
+            return overlap.endCopy(isWritten: isWritten, now: now)
+        }
+        precondition(isWritten, "an fsync without bytes was refused")
         let position = background.end()
         noteSynced(flush: position.flush, segment: position.segment, end: position.end)
-        reclaimIfSynced(into: &requests)
-        return duration
+        return now.nanoseconds(since: since)
     }
 
     // MARK: Start

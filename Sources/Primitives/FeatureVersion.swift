@@ -171,6 +171,8 @@ package enum FeatureVersion {
     package static let shippedCommands: UInt16 = 16
     /// Entries of periodic databases commit before their fsync, and the WAL marks the groups that have some.
     package static let periodicDatabases: UInt16 = 16
+    /// The WAL keeps copies of overlapping batches at the end of a segment, where older releases would miss them.
+    package static let overlappingWrites: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

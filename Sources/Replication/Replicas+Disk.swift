@@ -8,7 +8,9 @@ extension Replicas {
     /// Closes the WAL's open batch, if it holds anything.
     mutating func flushWAL(now: Moment, using services: inout LoopServices) {
         guard wal.hasOpenRecords,
-            let batch = diskQueue.enqueue({ wal.flush(now: now, into: &$0) })
+            let batch = wal.canFlush
+                ? diskQueue.enqueue({ wal.flush(now: now, into: &$0) })
+                : flushOverlapping(now: now, using: &services)
         else { return }
         noteRoomLeft(now: now, using: &services)
         for index in shards.indices {
@@ -31,6 +33,16 @@ extension Replicas {
         }
     }
 
+    @inline(never)
+    private mutating func flushOverlapping(now: Moment, using services: inout LoopServices)
+        -> UInt64?
+    {
+        guard let (batch, copy) = wal.flushOverlapping(now: now) else { return nil }
+        services.statistics.overlappingWrites += 1
+        services.outbox.add(.syncSegment(copy))
+        return batch
+    }
+
     /// The oldest open disk request is complete.
     package mutating func diskCompleted(
         _ outcome: DiskOutcome, now: Moment, using services: inout LoopServices
@@ -38,10 +50,13 @@ extension Replicas {
         if runState.hasFailed { return }
         let duration = diskQueue.measureSync(now: now.boot)
         // A write to the page cache proves nothing about a disk whose fsync is under way.
-        if duration != nil || wal.backgroundSyncSegment == nil {
+        if duration != nil || wal.syncingSegment == nil {
             diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
         }
-        if let duration { services.executor.note(.diskSync, nanoseconds: duration) }
+        if let duration {
+            services.executor.note(.diskSync, nanoseconds: duration)
+            wal.noteSyncDuration(nanoseconds: duration)
+        }
         switch outcome {
         case .failed(let code, let operation):
             return failDisk(code: code, operation: operation, using: &services)
@@ -63,15 +78,17 @@ extension Replicas {
         _ outcome: DiskOutcome, now: Moment, using services: inout LoopServices
     ) {
         if runState.hasFailed { return }
-        switch outcome {
-        case .failed(let code, let operation), .full(let code, let operation):
+        if case .failed(let code, let operation) = outcome {
             return failDisk(code: code, operation: operation, using: &services)
-        case .done: break
         }
-        let duration = diskQueue.enqueue { wal.endBackgroundSync(now: now.boot, into: &$0) }
-        diskQueue.noteSync(nanoseconds: duration)
-        diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
-        services.executor.note(.diskSync, nanoseconds: duration)
+        let duration = diskQueue.enqueue {
+            wal.endSegmentSync(isWritten: outcome == .done, now: now.boot, into: &$0)
+        }
+        if outcome == .done {
+            diskQueue.noteSync(nanoseconds: duration)
+            diskWatch.noteCompletion(syncNanoseconds: duration, now: now.boot)
+            services.executor.note(.diskSync, nanoseconds: duration)
+        }
         releaseDurable(now: now, using: &services)
     }
 
@@ -88,8 +105,8 @@ extension Replicas {
     /// Starts the fsync that is due, and releases the periodic entries that need none.
     @inline(never)
     mutating func continueBackgroundSync(now: Moment, using services: inout LoopServices) {
-        if let segment = wal.beginBackgroundSync(now: now.boot) {
-            services.outbox.add(.syncSegment(segment))
+        if let sync = wal.beginBackgroundSync(now: now.boot) {
+            services.outbox.add(.syncSegment(sync))
         }
         while let first = diskQueue.popPeriodicClient(
             writtenBatch: wal.writtenBatch, syncedBatch: wal.syncedBatch)

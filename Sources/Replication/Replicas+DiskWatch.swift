@@ -50,7 +50,7 @@ extension Replicas {
     /// Lets time pass.
     mutating func watchDisk(now: Moment, using services: inout LoopServices) {
         diskWatch.checkStall(
-            of: diskQueue.oldest ?? wal.backgroundSyncSegment.map { .sync(segment: $0) },
+            of: diskQueue.oldest ?? wal.syncingSegment.map { .sync(segment: $0) },
             isWriteRefused: wal.isWriteRefused, now: now.boot,
             using: &services)
         updateImpairment(now: now, using: &services)

@@ -133,6 +133,8 @@ package struct Replicas: ~Copyable {
         background.checkAllShards()
         if impairment != .none { roster.sweepSoon() }
         roster.beginTick(now: now.boot)
+        wal.allowsOverlap =
+            services.cluster.metadata.featureVersion >= FeatureVersion.overlappingWrites
         diskQueue.enqueue { wal.tick(now: now, into: &$0) }
         if wal.syncsInBackground { continueBackgroundSync(now: now, using: &services) }
         watchDisk(now: now, using: &services)
@@ -205,7 +207,7 @@ package struct Replicas: ~Copyable {
     }
 
     /// Whether the disk is free for what has reached the shards.
-    package var canFlush: Bool { wal.canFlush && !runState.isWALEnded }
+    package var canFlush: Bool { (wal.canFlush || wal.canOverlap) && !runState.isWALEnded }
 
     /// Makes entries of what has reached the shards, and writes them.
     package mutating func closeBatches(now: Moment, using services: inout LoopServices) {

@@ -69,8 +69,8 @@ final class LoopShell {
 
     // Disk.
     private(set) var disk: DiskThread<DiskWork, DiskOutcome?>?
-    /// For background fsyncs; started with the first one.
-    private var fsyncs: DiskThread<UInt64, DiskOutcome>?
+    /// For background fsyncs and overlapping writes; started with the first one.
+    private var fsyncs: DiskThread<SegmentSync, DiskOutcome>?
     private var snapshots: DiskThread<SnapshotRequest, SnapshotOutcome>?
     /// Outcomes of the segments that were asked for.
     private var segments: Mailbox<DiskOutcome>?
@@ -451,7 +451,7 @@ final class LoopShell {
             linksByNode[node]?.first { $0.kind == .bulk }?.tellWhenSent()
             proxyRouter?.post(.tellWhenSent(loop: index), to: node)
         case .disk(let request): perform(request, now: now)
-        case .syncSegment(let number): sync(segment: number)
+        case .syncSegment(let request): sync(request)
         case .snapshot(let request): snapshots?.submit(request)
         case .post(let message, let target): post(message, to: target, now: now)
         case .relay(let work, let target):
@@ -493,7 +493,7 @@ final class LoopShell {
         }
     }
 
-    private func sync(segment number: UInt64) {
+    private func sync(_ request: SegmentSync) {
         guard let wal else { preconditionFailure("a proxy has no segment to sync") }
         let completed = { [unowned self] (outcomes: [DiskOutcome]) in
             let now = eventTime()
@@ -503,12 +503,12 @@ final class LoopShell {
         fsyncs =
             fsyncs
             ?? (try? DiskThread(
-                name: "fsync-\(index)", loop: loop, perform: { wal.sync(segment: $0) },
+                name: "fsync-\(index)", loop: loop, perform: { wal.sync($0) },
                 completed: completed))
         flushLinks()
         // Without a further thread, the event loop has to wait for the disk.
-        guard let fsyncs else { return completed([wal.sync(segment: number)]) }
-        fsyncs.submit(number)
+        guard let fsyncs else { return completed([wal.sync(request)]) }
+        fsyncs.submit(request)
     }
 
     private func post(_ message: CoreMessage, to target: CoreID, now: Moment) {

@@ -172,7 +172,28 @@ package final class WALDirectory: WALDisk, @unchecked Sendable {
     package func performAtOnce(_ request: DiskRequest) -> DiskOutcome? { try? attempt(request) }
 
     /// Syncs a segment while other requests are performed. It has its own descriptor, because each reports a writeback error only once.
-    package func sync(segment number: UInt64) -> DiskOutcome {
+    package func sync(_ request: SegmentSync) -> DiskOutcome {
+        request.bytes.isEmpty ? sync(segment: request.segment) : writeCopy(request)
+    }
+
+    /// Takes the lock only to fail, because the write that this one overlaps holds it.
+    private func writeCopy(_ request: SegmentSync) -> DiskOutcome {
+        var isWritten = false
+        do throws(SystemError) {
+            let file = try File(path(of: .segment(request.segment)), O_WRONLY)
+            try file.overwriteBlocks(with: request.bytes.span, at: request.offset)
+            isWritten = true
+            try file.syncData()
+            return .done
+        } catch {
+            guard isWritten || !error.isFull && !error.isOutOfDescriptors else {
+                return .full(code: error.code, operation: error.operation)
+            }
+            return lock.withLock { fail(error) }
+        }
+    }
+
+    private func sync(segment number: UInt64) -> DiskOutcome {
         do throws(SystemError) {
             try shortage.waiting { () throws(SystemError) in
                 if lastSynced?.number != number {

@@ -568,7 +568,10 @@ final class ClusterRig {
         case .frame(let target, let frame, _):
             largestFrameByteCount = max(largestFrameByteCount, frame.body.count)
             frames.append((node, Int(target.rawValue) - 1, loop, frame))
-        case .syncSegment: core(node, loop: loop).core.segmentSynced(.done, now: now)
+        case .syncSegment(let sync):
+            machines[node].directories[loop].carryOut(
+                .write(segment: sync.segment, offset: sync.offset, bytes: sync.bytes, sync: true))
+            core(node, loop: loop).core.segmentSynced(.done, now: now)
         case .releaseFreeMemory, .changeTLS, .exportRDB, .saveRDB, .shutDown, .migrateClients: break
         case .work(let job):
             jobCount += 1

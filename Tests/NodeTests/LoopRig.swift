@@ -427,7 +427,10 @@ final class LoopRig {
             cores[target].core.received(relayed: work, from: loop, now: now)
         case .post(let message, .controlPlane): controlPlanePosts.append(message)
         case .log(_, let text): log.append(text)
-        case .syncSegment: cores[loop].core.segmentSynced(.done, now: now)
+        case .syncSegment(let sync):
+            directories[loop].carryOut(
+                .write(segment: sync.segment, offset: sync.offset, bytes: sync.bytes, sync: true))
+            cores[loop].core.segmentSynced(.done, now: now)
         case .releaseFreeMemory: purgeCount += 1
         case .work(let job):
             JobRunner(settings: cores[loop].core.settings).run(job)

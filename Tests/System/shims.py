@@ -26,6 +26,11 @@ def preloaded() -> dict[str, str]:
     return {"LD_PRELOAD": f"{library().name}/faults.so"}
 
 
+def slow_fsync(milliseconds: int) -> dict[str, str]:
+    """The variables with which a server's disk is slow, but serves any number of fsyncs at once."""
+    return preloaded() | {"FSYNC_DELAY": str(milliseconds * 1000)}
+
+
 def fault(call: str, error: int = errno.EIO, path: str = "/", while_there: pathlib.Path | None = None) -> dict[str, str]:
     """The variables with which a server meets this error.
 

@@ -48,7 +48,10 @@ struct StoredWAL {
     func entries(of group: GroupID, in page: LogPage) throws -> [LogEntry] {
         let file = try open(.segment(page.range.segment))
         let bytes = try file.read(page.range.bytes.count, at: page.range.bytes.lowerBound)
-        guard let entries = page.entries(of: group, in: bytes) else {
+        guard
+            let entries = try page.entries(of: group, in: bytes)
+                ?? page.entries(of: group, inSegment: file.read(file.byteCount(), at: 0))
+        else {
             throw BackupFailure.badHistory("\(file.path) changed while it was being read")
         }
         return entries

@@ -195,6 +195,7 @@ struct InfoReply {
         section.add("martlet_disk_refusals", report.statistics.diskRefusals)
         section.add("martlet_disk_handovers", report.statistics.handovers)
         section.add("martlet_journal_segments", report.segmentCount)
+        section.add("martlet_journal_overlapping_writes", report.statistics.overlappingWrites)
         section.add("martlet_snapshots_taken", report.statistics.snapshotsTaken)
         section.add("martlet_snapshots_taking", report.takingSnapshotCount)
         section.add("martlet_snapshots_installed", report.statistics.snapshotsInstalled)

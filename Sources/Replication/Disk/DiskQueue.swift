@@ -54,7 +54,7 @@ package struct DiskQueue {
         }
     }
 
-    /// Records the duration of a background fsync.
+    /// Records the duration of a ``SegmentSync``.
     mutating func noteSync(nanoseconds: UInt64) { syncLatency.add(nanoseconds: nanoseconds) }
 
     @discardableResult

@@ -37,7 +37,7 @@ package enum LoopEffect: Sendable {
     /// Stop the node cleanly. The client that asked, if it is still there, gets no reply: its connection ends with the process.
     case shutDown(ConnectionID?)
     /// Sync a segment of the WAL without delaying its ``DiskRequest``s, then call ``LoopCore/segmentSynced(_:now:)``.
-    case syncSegment(UInt64)
+    case syncSegment(SegmentSync)
     /// Give the memory that the process has freed back to the system.
     case releaseFreeMemory
     /// Have a ``JobRunner`` run it on another thread, then call ``LoopCore/jobFinished(_:now:)``.

@@ -67,8 +67,10 @@ package struct Outbox: Sendable {
     /// Hands out only the WAL's requests, in their order.
     package mutating func takeDiskRequests(into taken: inout [LoopEffect]) {
         effects.removeAll { effect in
-            guard case .disk = effect else { return false }
-            taken.append(effect)
+            switch effect {
+            case .disk, .syncSegment: taken.append(effect)
+            default: return false
+            }
             return true
         }
     }

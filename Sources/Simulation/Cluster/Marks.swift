@@ -9,6 +9,8 @@ package enum ClusterPath: String, CaseIterable, Sendable {
     /// A leader has committed entries that it has not even begun to write, and loses its power at such a moment.
     case commitsAheadOfLog = "commits ahead of the leader's log"
     case powerCutsAheadOfLog = "power cuts ahead of the leader's log"
+    case overlappingWrites = "overlapping writes"
+    case powerCutsInOverlap = "power cuts with two writes in flight"
     case snapshotsTaken = "snapshots taken"
     case snapshotsInstalled = "snapshots installed"
     case truncations
@@ -124,6 +126,7 @@ extension PathMarks<ClusterPath> {
         self[.boundReads] += statistics.boundReads
         self[.tickReads] += statistics.tickReads
         self[.fullDisks] += statistics.fullDisks
+        self[.overlappingWrites] += statistics.overlappingWrites
         self[.hungDisks] += statistics.hungDisks
         self[.missedHeartbeats] += statistics.missedHeartbeats
         self[.diskRefusals] += statistics.diskRefusals

@@ -137,6 +137,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case syncReadSeesPeriodicEntry = "sync-read-sees-periodic-entry"
     case tokensFallWithPeriodicEntries = "tokens-fall-with-periodic-entries"
     case periodicEntriesWithoutAmnesia = "periodic-entries-without-amnesia"
+    case batchKeptBehindTornOne = "batch-kept-behind-torn-one"
+    case overlapSlotsIgnored = "overlap-slots-ignored"
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -227,6 +229,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             "a replacement takes the old replica out before the new one is in"
         case .retiredReplicaVotes: "a replica that lost everything votes again under its id"
         case .differingReplicaStays: "a replica that differs from the majority is not given up"
+        case .batchKeptBehindTornOne: "recovery keeps an overlapping batch behind a torn one"
+        case .overlapSlotsIgnored: "recovery misses a batch that is only in an overlap slot"
         case .rottenTakenForTorn: "what rotted in the journal is taken for an interrupted write"
         case .checkpointForgetsTruncation:
             "a checkpoint says that a log is as long as before it was cut"
@@ -386,6 +390,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .commitOlderTermByCounting: .raft(.commitOlderTermByCounting)
         case .jointCountsOneMajority: .raft(.jointCountsOneMajority)
         case .voteLostOnRecycle: .wal(.voteLostOnRecycle)
+        case .batchKeptBehindTornOne: .wal(.batchKeptBehindTornOne)
+        case .overlapSlotsIgnored: .wal(.overlapSlotsIgnored)
         case .rottenTakenForTorn: .wal(.rottenTakenForTorn)
         case .checkpointForgetsTruncation: .wal(.checkpointForgetsTruncation)
         case .notDoneForCommitted: .node(.notDoneForCommitted)

@@ -16,6 +16,16 @@ struct WALDirectory: WALDisk {
     }
 }
 
+extension DiskOutcome {
+    init(_ result: DiskResult) {
+        switch result {
+        case .done, .reserved: self = .done
+        case .full: self = .full(code: 28, operation: "write")
+        case .failed: self = .failed(code: 5, operation: "fdatasync")
+        }
+    }
+}
+
 extension DiskOperation {
     /// What a WAL's request asks of its disk.
     init(_ request: DiskRequest) {

@@ -354,6 +354,17 @@ extension World {
         schedule(.step(.powerCut(node: node)), after: 0)
     }
 
+    /// Sometimes cuts the power of a node that has just synced an overlapping batch, with the write before or after it in flight. Only
+    /// seeds whose plans cut the power do so, at most once for each of the plan's faults.
+    func cutPowerInOverlap(of node: Int) {
+        guard !isHealed, family == nil,
+            marks[.powerCutsInOverlap] < plan.faults.count(where: { $0.kind == .powerCut }),
+            random.chance(percent: 1)
+        else { return }
+        marks[.powerCutsInOverlap] += 1
+        schedule(.step(.powerCut(node: node)), after: .microseconds(random.choice(of: [0, 100])))
+    }
+
     /// Takes the room from the disks of one node, of some, or of all.
     private func fillDisks() {
         let count = random.choice(of: [1, 1, 1, 2, nodes.count])

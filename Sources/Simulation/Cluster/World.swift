@@ -403,10 +403,12 @@ final class World {
         case .tellWhenSent(let node):
             schedule(.linkIsFree(life, loop: loop, to: node), after: .microseconds(50))
         case .disk(let request): submit(DiskOperation(request), life, disk: loop)
-        case .syncSegment(let segment):
+        case .syncSegment(let sync):
+            let duration = nodes[life.node].disks[loop].beginSyncBesideQueue(
+                WALFile.segment(sync.segment).name, bytes: sync.bytes, at: sync.offset)
             schedule(
-                .segmentSynced(life, loop: loop, segment: segment, since: now),
-                after: nodes[life.node].disks[loop].drawSyncDuration())
+                .segmentSynced(life, loop: loop, segment: sync.segment, since: now), after: duration
+            )
         case .snapshot(let request): submit(DiskOperation(request), life, disk: loop)
         case .relay(let work, let receiver):
             schedule(.relay(life, work, from: loop, to: receiver), after: .microseconds(5))
@@ -520,12 +522,12 @@ final class World {
                 after: .milliseconds(10))
         }
         let name = WALFile.segment(segment).name
-        let isDone = nodes[life.node].disks[loop].syncBesideQueue(name, through: since)
+        let isOverlapping = nodes[life.node].disks[loop].hasTwoWritesInFlight
+        let result = nodes[life.node].disks[loop].finishSyncBesideQueue(name, through: since)
         trace.record(.disk, at: now, host: life.node, UInt64(loop), segment, detail: "fsync")
-        withLoop(life, loop) { core, moment in
-            core.segmentSynced(
-                isDone ? .done : .failed(code: 5, operation: "fdatasync"), now: moment)
+        withLoop(life, loop) { core, moment in core.segmentSynced(DiskOutcome(result), now: moment)
         }
+        if isOverlapping { cutPowerInOverlap(of: life.node) }
     }
 
     private func resumeRead(_ life: NodeLife, _ disk: Int) {
@@ -560,12 +562,7 @@ final class World {
     private func finishWAL(
         _ operation: DiskOperation?, _ result: DiskResult, _ life: NodeLife, _ disk: Int
     ) {
-        let outcome: DiskOutcome =
-            switch result {
-            case .done, .reserved: .done
-            case .full: .full(code: 28, operation: "write")
-            case .failed: .failed(code: 5, operation: "fdatasync")
-            }
+        let outcome = DiskOutcome(result)
         withLoop(life, disk) { core, moment in
             // The request only begins the segment; whether it was made is reported separately.
             guard case .create? = operation, result != .failed else {

@@ -21,6 +21,9 @@ struct AcknowledgedWrites: Sendable {
     /// made, so its loss can't be told from its never having been asked for.
     private(set) var last: Write?
 
+    /// The last two copies of overlapping batches, which may be all that is left of them.
+    private(set) var copies: [(name: String, range: Range<Int>)] = []
+
     /// The writes whose loss can be noticed.
     var provable: [Write] { writes.filter { $0 != last } }
 
@@ -29,6 +32,10 @@ struct AcknowledgedWrites: Sendable {
         writes.removeAll { $0.overlaps(name, write.range) }
         add(write)
         last = write
+    }
+
+    mutating func copied(to range: Range<Int>, of name: String) {
+        copies = copies.suffix(1) + [(name, range)]
     }
 
     /// A whole file was put in the place of another, or of none.

@@ -78,6 +78,7 @@ extension VirtualDisk {
     }
 
     private func isSpared(_ name: String, _ range: Range<Int>) -> Bool {
-        acknowledged.last?.overlaps(name, range) ?? false
+        acknowledged.last?.overlaps(name, range) == true
+            || acknowledged.copies.contains { $0.name == name && $0.range.overlaps(range) }
     }
 }

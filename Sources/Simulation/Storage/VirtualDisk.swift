@@ -5,6 +5,8 @@ package import Primitives
 package struct VirtualDisk: Sendable {
     var files: [VirtualFile] = []
     private var queue: [DiskOperation] = []
+    /// The write that is under way beside the queue.
+    private var overlapping: (name: String, offset: Int, bytes: [UInt8])?
     var generator: SeededGenerator
     var acknowledged = AcknowledgedWrites()
     /// How the disk takes its time.
@@ -102,16 +104,27 @@ package struct VirtualDisk: Sendable {
         }
     }
 
-    /// How long an fsync takes that runs beside the queue.
-    mutating func drawSyncDuration() -> UInt64 {
-        speed.duration(of: .sync(name: ""), generator: &generator)
+    /// Whether a write beside the queue and an operation of the queue are both under way.
+    var hasTwoWritesInFlight: Bool { isBusy && overlapping != nil }
+
+    /// Begins an fsync beside the queue, of `bytes` alone if there are any, and returns its duration.
+    mutating func beginSyncBesideQueue(_ name: String, bytes: [UInt8], at offset: Int) -> UInt64 {
+        if !bytes.isEmpty { overlapping = (name, offset, bytes) }
+        return speed.duration(of: .sync(name: name), generator: &generator)
     }
 
-    /// Ends such an fsync, which began at `time`, and returns whether it has succeeded.
-    mutating func syncBesideQueue(_ name: String, through time: UInt64) -> Bool {
+    /// Ends such an fsync, which began at `time`. On a full disk, its write is sometimes refused.
+    mutating func finishSyncBesideQueue(_ name: String, through time: UInt64) -> DiskResult {
         if failsNextSync { failSync() }
-        if !hasFailed { update(name) { $0.sync(through: time) } }
-        return !hasFailed
+        if hasFailed { return .failed }
+        guard let write = overlapping.take() else {
+            update(name) { $0.sync(through: time) }
+            return .done
+        }
+        if isFull, generator.chance(percent: 50) { return .full }
+        update(name) { $0.overwrite(at: write.offset, with: write.bytes) }
+        acknowledged.copied(to: write.offset..<write.offset + write.bytes.count, of: name)
+        return .done
     }
 
     private mutating func failSync() {
@@ -171,6 +184,7 @@ package struct VirtualDisk: Sendable {
     /// Replaces the disk by an empty one.
     package mutating func wipe() {
         isBusy = false
+        overlapping = nil
         queue.removeAll()
         files.removeAll()
         reservedByteCount = 0
@@ -188,8 +202,13 @@ package struct VirtualDisk: Sendable {
         reservedByteCount = copy.reservedByteCount
     }
 
-    /// Does a random part of the operation under way.
+    /// Does a random part of the operations under way.
     private mutating func interrupt(_ now: UInt64) {
+        if let (name, offset, bytes) = overlapping.take() {
+            let byteCount = min(bytes.count, generator.below(2 * bytes.count))
+            update(name) { $0.write(Array(bytes[..<byteCount]), at: offset, time: now) }
+            acknowledged.copied(to: offset..<offset + bytes.count, of: name)
+        }
         guard isBusy else { return }
         isBusy = false
         if hasFailed { return }

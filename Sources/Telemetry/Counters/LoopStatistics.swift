@@ -89,6 +89,8 @@ package struct LoopStatistics: Equatable, Sendable {
     /// How often the disk became full, and hung.
     package var fullDisks = 0
     package var hungDisks = 0
+    /// Writes of the WAL that began while another was in flight.
+    package var overlappingWrites = 0
     /// How often a peer's silence woke sleeping shards.
     package var missedHeartbeats = 0
     /// Writes, and reads that need an entry, refused because there was no room on the disk.

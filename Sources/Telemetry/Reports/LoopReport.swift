@@ -176,6 +176,7 @@ package struct LoopReport: Sendable {
         if other.impairment.rawValue > impairment.rawValue { impairment = other.impairment }
         statistics.fullDisks += other.statistics.fullDisks
         statistics.hungDisks += other.statistics.hungDisks
+        statistics.overlappingWrites += other.statistics.overlappingWrites
         statistics.missedHeartbeats += other.statistics.missedHeartbeats
         statistics.diskRefusals += other.statistics.diskRefusals
         statistics.abortedScripts += other.statistics.abortedScripts

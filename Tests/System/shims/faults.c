@@ -7,6 +7,8 @@
 
    pread and getaddrinfo don't fail, but hang. The latter finds every name that ends in .test on this machine.
 
+   With FSYNC_DELAY, every fdatasync first waits for so many microseconds.
+
    What goes to the system's log is written to standard error instead. With SET_VARIABLE, the environment is changed before the
    program begins. */
 #define _GNU_SOURCE
@@ -52,6 +54,7 @@ static int fails_on(const char *call, int descriptor) {
 int access(const char *path, int mode) { return fails("access", path) ? -1 : REAL(access)(path, mode); }
 
 int fdatasync(int file) {
+    if (getenv("FSYNC_DELAY")) usleep(atoi(getenv("FSYNC_DELAY")));
     while (fails_on("fdatasync", file)) {
         if (errno != 0) return -1;
         usleep(10000);

@@ -68,7 +68,7 @@ SYSTEM_PATHS = {
     "Sources/CPrimitives": "arm64",
     "Sources/Replication/Durability": "durability_databases",
     "Sources/ScatterGather": "sharded_recipes",
-    "Sources/Journal": "corruption disks faults",
+    "Sources/Journal": "corruption disks faults overlapping_writes",
     "Sources/Replication": "eviction faults splits",
     "Sources/Replication/Memory": "overload",
     "Sources/Search": "search_libraries",
