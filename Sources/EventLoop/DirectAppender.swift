@@ -122,6 +122,7 @@ extension File {
     /// descriptor is then only good for such writes.
     package func overwriteBlocks(with bytes: Span<UInt8>, at offset: Int) throws(SystemError) {
         let block = DirectAppender.blockByteCount
+        precondition(offset % block == 0, "offset \(offset) is within a block")
         let whole = (bytes.count + block - 1) / block * block
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: whole, alignment: block)
         defer { unsafe buffer.deallocate() }

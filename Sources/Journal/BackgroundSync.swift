@@ -59,9 +59,11 @@ struct BackgroundSync: Sendable {
         return finished.position
     }
 
-    mutating func tick(isSynced: Bool, now: Instant) {
+    /// `copyingSince`: when the copy of an overlapping batch was begun, if the next fsync has to wait for one.
+    mutating func tick(isSynced: Bool, copyingSince: Instant?, now: Instant) {
         if exchange(&wasUsed, with: false) { lastUse = now }
-        if let since = running?.since {
+        isOverdue = false
+        if let since = running?.since ?? copyingSince {
             isOverdue = now.milliseconds(since: since) >= WALLimits.syncIntervalMilliseconds
         } else if isSynced, now.milliseconds(since: lastUse) >= Self.idleMilliseconds {
             self = BackgroundSync()

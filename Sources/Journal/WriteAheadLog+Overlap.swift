@@ -9,9 +9,11 @@ extension WriteAheadLog {
     package var canOverlap: Bool { overlap.canBegin && fitsOverlap }
 
     private var fitsOverlap: Bool {
-        // Files are reclaimed only while no batch is on its way. A segment's first batch counts only with the head.
+        // Files are reclaimed only while no batch is on its way. A segment's first batch counts only with the head. The slots of a
+        // makeshift segment would share blocks.
         guard allowsOverlap, isWriting, settings.durability == .sync, !background.isActive,
-            !mayReclaim, !isFull, let active, active.syncedThrough > 0
+            !mayReclaim, !isFull, let active, active.syncedThrough > 0,
+            active.byteCount >= settings.segmentByteCount
         else { return false }
         let slots = OverlapSlots(segmentByteCount: active.byteCount)
         let byteCount = BatchHeader.batchByteCount(recordByteCount: openRecordByteCount)

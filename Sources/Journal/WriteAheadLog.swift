@@ -289,7 +289,9 @@ package struct WriteAheadLog: Sendable {
             }
         }
         if background.isActive {
-            background.tick(isSynced: syncedFlush == lastFlush && !hasOpenRecords, now: now.boot)
+            background.tick(
+                isSynced: syncedFlush == lastFlush && !hasOpenRecords,
+                copyingSince: overlap.copying?.since, now: now.boot)
         }
         guard syncRequestedFlush < lastFlush, let active,
             now.boot.milliseconds(since: lastSync) >= WALLimits.syncIntervalMilliseconds

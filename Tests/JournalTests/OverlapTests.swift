@@ -68,10 +68,14 @@ private struct OverlapRig {
         disk.accept(&requests)
     }
 
-    mutating func finishRequest() {
+    mutating func finishRequest(isFull: Bool = false) {
         guard !disk.queue.isEmpty else { return }
-        if case .createSegment = disk.step() {
-            wal.segmentMade()
+        switch disk.step() {
+        case .createSegment(let sequence, _) where isFull:
+            disk.replace(.segment(sequence), with: nil)
+            wal.segmentRefused(now: now)
+        case .createSegment: wal.segmentMade()
+        default: break
         }
         wal.completed(into: &requests)
         disk.accept(&requests)
@@ -234,6 +238,39 @@ struct OverlapTests {
         rig.tick(milliseconds: 200)
         while true { if case .trim = rig.disk.step() { break } }
         try rig.crash(powerCut: true)
+    }
+
+    @Test("nothing overlaps in a makeshift segment, even when the disk has room again")
+    func makeshift() throws {
+        var rig = try OverlapRig(seed: 1)
+        try rig.crash(powerCut: false)
+        expect(rig.wal.flush(now: rig.now, into: &rig.requests) == nil)
+        rig.disk.accept(&rig.requests)
+        while !rig.disk.queue.isEmpty { rig.finishRequest(isFull: true) }
+        rig.tick(milliseconds: 200)
+        rig.open()
+        for _ in 0..<10 {
+            rig.tick(milliseconds: 1000)
+            while !rig.disk.queue.isEmpty { rig.finishRequest() }
+        }
+        expect(!rig.wal.isFull)
+        expect(try require(rig.wal.active).byteCount < 32 << 10)
+        for _ in 0..<2 {
+            rig.add(byteCount: 10)
+            rig.flush()
+        }
+        expect(rig.overlapCount, equals: 0)
+    }
+
+    @Test("a copy that hangs stops periodic writes, as a hung fsync does")
+    func overdueCopy() {
+        var background = BackgroundSync()
+        background.notePeriodicEntry()
+        let late = Instant.zero.advanced(milliseconds: WALLimits.syncIntervalMilliseconds)
+        background.tick(isSynced: false, copyingSince: .zero, now: late)
+        expect(background.isOverdue)
+        background.tick(isSynced: false, copyingSince: nil, now: late)
+        expect(!background.isOverdue)
     }
 
     @Test("keeps what is durable, through crashes and segments")

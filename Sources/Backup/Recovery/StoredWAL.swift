@@ -47,10 +47,16 @@ struct StoredWAL {
 
     func entries(of group: GroupID, in page: LogPage) throws -> [LogEntry] {
         let file = try open(.segment(page.range.segment))
-        let bytes = try file.read(page.range.bytes.count, at: page.range.bytes.lowerBound)
+        func inPlace() throws -> [LogEntry]? {
+            page.entries(
+                of: group,
+                in: try file.read(page.range.bytes.count, at: page.range.bytes.lowerBound))
+        }
+        // A running node may append a batch and overwrite its copy while the segment is being read.
         guard
-            let entries = try page.entries(of: group, in: bytes)
+            let entries = try inPlace()
                 ?? page.entries(of: group, inSegment: file.read(file.byteCount(), at: 0))
+                ?? inPlace()
         else {
             throw BackupFailure.badHistory("\(file.path) changed while it was being read")
         }
