@@ -357,9 +357,10 @@ extension World {
     /// Sometimes cuts the power of a node that has just synced an overlapping batch, with the write before or after it in flight. Only
     /// seeds whose plans cut the power do so, at most once for each of the plan's faults.
     func cutPowerInOverlap(of node: Int) {
+        let kinds: [FaultKind] = [.powerCut, .powerCutOfSeveral, .powerCutOfAll]
         guard !isHealed, family == nil,
-            marks[.powerCutsInOverlap] < plan.faults.count(where: { $0.kind == .powerCut }),
-            random.chance(percent: 1)
+            marks[.powerCutsInOverlap] < plan.faults.count(where: { kinds.contains($0.kind) }),
+            random.chance(percent: 5)
         else { return }
         marks[.powerCutsInOverlap] += 1
         schedule(.step(.powerCut(node: node)), after: .microseconds(random.choice(of: [0, 100])))
