@@ -422,6 +422,13 @@ final class LoopShell {
         core.startFsync(now: now, into: &effects)
         effects.reverse()
         while let effect = effects.popLast() { carryOut(effect, now: now) }
+        // Only a write that has completed at once asks for the end of the turn, which follows anyway.
+        if exchange(&needsEndOfTurn, with: false) {
+            core.takeAcknowledgements(now: now, into: &effects)
+            effects.reverse()
+            while let effect = effects.popLast() { carryOut(effect, now: now) }
+            flushLinks()
+        }
         spareEffects = effects
     }
 

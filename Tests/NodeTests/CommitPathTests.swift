@@ -138,4 +138,30 @@ import Testing
         expect(Set(appliedAtAppend).count, equals: 4, "each append commits the entry before it")
         expect(appliedAtWrite, equals: appliedAtAppend)
     }
+
+    @Test("a write that completes at once is acknowledged before the entry before it is applied")
+    func acknowledgementBeforeApply() throws {
+        let rig = try ClusterRig()
+        let client = rig.connect(0)
+        var earlyCount = 0
+        rig.beforeTurn = { node, _ in
+            guard node == 1 else { return }
+            rig.withReplica(on: node) { core, index in
+                var (requests, frames) = ([LoopEffect](), [LoopEffect]())
+                core.startFsync(now: rig.now, into: &requests)
+                if requests.isEmpty { return }
+                core.diskCompleted(.done, now: rig.now)
+                core.takeAcknowledgements(now: rig.now, into: &frames)
+                for frame in frames { core.services.outbox.add(frame) }
+                let isBehind =
+                    core.replicas.shards[index].appliedIndex
+                    < core.replicas.shards[index].raft.commitIndex
+                if frames.count == 1, isBehind { earlyCount += 1 }
+            }
+        }
+        for count in 1...5 {
+            expect(rig.run([["INCR", "{b}n"]], on: client), equals: ":\(count)\r\n")
+        }
+        expect(earlyCount, equals: 4)
+    }
 }

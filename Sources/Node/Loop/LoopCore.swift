@@ -185,6 +185,11 @@ package struct LoopCore: ~Copyable {
         }
     }
 
+    /// If those requests have completed at once, as writes of periodic entries do, lets their acknowledgement leave before the apply too.
+    package mutating func takeAcknowledgements(now: Moment, into effects: inout [LoopEffect]) {
+        services.outbox.takeRaftFrames(now: now.boot, into: &effects)
+    }
+
     /// Ends a turn: the writes that reached the shards since the last one become entries, and everything that
     /// was collected for clients, nodes and the disk is sent.
     package mutating func endTurn(now: Moment) {

@@ -75,6 +75,16 @@ package struct Outbox: Sendable {
         }
     }
 
+    /// Hands out only the frames for consensus links, in their order, with the Raft messages that have been collected.
+    package mutating func takeRaftFrames(now: Instant, into taken: inout [LoopEffect]) {
+        sendRaftMessages(now: now)
+        effects.removeAll { effect in
+            guard case .frame(_, _, .consensus) = effect else { return false }
+            taken.append(effect)
+            return true
+        }
+    }
+
     // MARK: Collected frames
 
     /// Sends what has been collected. Replies to a node without a link wait for one.
@@ -92,7 +102,11 @@ package struct Outbox: Sendable {
             if replies.count == count { keptCount += 1 }
         }
         if !longItems.isEmpty || !congestedNodes.isEmpty { sendLongItems() }
-        guard !raftMessages.isEmpty else { return }
+        if !raftMessages.isEmpty { sendRaftMessages(now: now) }
+    }
+
+    @inline(__always)
+    private mutating func sendRaftMessages(now: Instant) {
         for index in raftMessages.values.indices where !raftMessages.values[index].isEmpty {
             let node = raftMessages.keys[index]
             if datagrams.standIn(for: node, now: now), !firstNodes.contains(node) {
