@@ -46,12 +46,16 @@ def test_rounds_on_both_sides_of_the_peer_are_a_tie() -> None:
     options = Options(quick=False, rounds=3, seconds=1, failovers=0, only=())
     result = standalone_port.compare(standalone_port.CASES[0], side([900, 950, 1100], 3, 2000), {"peer": side([1000] * 3, 4, 1000)}, options)
     assert standalone_port.cells(result)[3] == "**0.95** tie"
-    assert page.is_tie(result)
+    assert page.losses([result])[-1] == "No ratio of this run is below 1."
 
 
 def test_page_lists_exactly_the_losses_worst_first() -> None:
-    ratios = {"periodic-hset-16": 0.9, "sync-set-1": 1.1, "publish-1": 0.6, "memory": 1.25, "restart": 0.5}
-    lines = page.losses([{"row": row, "ratio": ratio} for row, ratio in ratios.items()])
+    def result(row, *ratios):
+        ours, peer = ([dict.fromkeys(("throughput", "bytes_per_key", "first_s"), one) for one in side] for side in (ratios, [1] * len(ratios)))
+        return {"row": row, "ratio": ratios[0], "martlet_rounds": ours, "peer_rounds": peer, "rounds": {"martlet": ours, "peer": peer}}
+
+    lines = page.losses([result("periodic-hset-16", 0.9, 0.99), result("sync-set-1", 1.1), result("publish-1", 0.6), result("memory", 1.25),
+                         result("restart", 0.5), result("sync-set-16", 0.7, 1.01), result("publish-3-nodes", 0.7, 1.01)])
     rows = [line.split() for line in lines if line.startswith("|")][2:]
     assert [(words[1], words[-2]) for words in rows] == [("`PUBLISH`", "0.60"), ("Keys", "0.80"), ("`HSET`", "0.90")]
     assert set(page.ROWS) <= set(cli.ROWS)

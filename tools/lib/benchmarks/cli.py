@@ -15,14 +15,14 @@ import harness
 from . import machine, method_page, network_report, page, report, scale_report
 from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, distance, element_sizes, failover, fragmentation, hung_leader,
                    idle, imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
-                   scale, snapshots, standalone_port, thread_scaling, throughput)
+                   scale, snapshots, spread_keys, standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution. The manual's main rows come first, so that an interrupted run has them.
 JOBS = (applications, standalone_port, cpu_cost, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key,
         thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds,
-        proxy_reads, cloud, scale, distance)
+        proxy_reads, spread_keys, cloud, scale, distance)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
 GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS,

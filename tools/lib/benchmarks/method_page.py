@@ -8,7 +8,7 @@ PATH = "internals/benchmarks.md"
 PEERS = "Redis 8.8 or later, Valkey and etcd"
 
 REGENERATING = f"""\
-    tools/bench --publish                                  # all but scale and distance, about 15 minutes
+    tools/bench --publish                                  # all but scale and distance, about 20 minutes
     tools/bench --publish --only scale --only distance     # as root, about 20 minutes
     tools/bench --publish --only scale-idle-16             # replaces one of those rows
 
@@ -18,7 +18,16 @@ The first command needs {PEERS} on the `PATH`, in that order; conda-forge has al
 Without `--publish`, results are only printed. `MARTLET=PROGRAM` in the environment selects a build, and `tools/bench --help` lists all rows.
 To measure a change, [compare two builds](optimizations.md#measuring-a-change)."""
 
+HOW_TO_MEASURE = """\
+To load your own cluster, use either command. **Both write keys.**
+
+    martlet bench --cluster a.example.org:7000 --command set --pipeline 16     # see: martlet help bench load
+    redis-benchmark -h a.example.org -p 7000 --cluster -t set,get -P 16
+
+For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load."""
+
 THROUGHPUT = """\
+- Scripts, pub/sub and blocking pops use the standalone port, and the rest the cluster port.
 - **Durable** rows compare three `sync` nodes with one unreplicated Redis that has `appendfsync always`.
 - **Two threads** are compared with Valkey's two I/O threads.
 - **`PUBLISH`** compares `sync` nodes with a Redis without persistence. A message counts once every subscriber has verified it.
@@ -27,7 +36,7 @@ THROUGHPUT = """\
 
 def markdown(document: Result) -> str:
     lines = ["# Benchmark method", "", "How the [benchmarks](../benchmarks.md) are measured. `tools/bench` generates both pages.",
-             *section("Regenerating the results", REGENERATING)]
+             *section("Regenerating the results", REGENERATING), *section("Measuring your own cluster", HOW_TO_MEASURE)]
     if report.results_of(document, cloud.ROWS):
         lines += section("Emulated cloud", cloud.METHOD)
     if felt := report.results_of(document, applications.ROWS):

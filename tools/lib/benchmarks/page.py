@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from . import method_page, network_report, report
 from .formatting import pair, ratio, section, table
-from .jobs import applications, cloud, cpu_cost, failover, hung_leader, keys_at_rest, queues, read_scaling, standalone_port
+from .jobs import applications, cloud, cpu_cost, failover, hung_leader, keys_at_rest, pubsub, queues, read_scaling, spread_keys, standalone_port
 from .load_generator import CLIENTS, KEYS, VALUE_BYTES
-from .rounds import Result
+from .rounds import Result, Spread, metric_spread
 
 
 class Workload(NamedTuple):
@@ -45,21 +45,13 @@ WORKLOADS = {
 AT_REST = {keys_at_rest.MEMORY: Workload("Keys per byte of RSS", "Each key has [overhead](capacity.md#memory), and RSS includes buffers."),
            keys_at_rest.RESTART: Workload("Restart speed", "The node replays its WAL.")}
 CPU_COSTS = {row: Workload(f"{case.label}, by CPU time", KERNEL * (case.pipeline == 1)) for row, case in cpu_cost.CASES.items()}
-SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, *keys_at_rest.ROWS)
+SECTIONS = (failover.ROW, hung_leader.ROW, read_scaling.ROW, spread_keys.ROW, *keys_at_rest.ROWS)
 ROWS = (*cloud.ROWS, *applications.ROWS, *standalone_port.ROWS, *cpu_cost.ROWS, *WORKLOADS, *SECTIONS)
 HEADLINES = {
     "spread-set-16": "Durable `SET` on 3 nodes, pipeline of 16", "spread-set-1": "Durable `SET` on 3 nodes", "etcd-set": "Durable `SET` on 3 nodes",
     "follower-get-16": "`GET` on a follower, pipeline of 16", "follower-get-1": "`GET` on a follower",
     "cpu-get-16": "`GET` on 1 node, pipeline of 16, by CPU time", "cpu-set-16": "`SET` on 1 node, fsync every second, pipeline of 16, by CPU time"}
 SUMMARY = re.compile(r"(<!-- performance: .*? -->\n).*(\n<!-- end of performance -->)", re.DOTALL)
-
-HOW_TO_MEASURE = """\
-To load your own cluster, use either command. **Both write keys.**
-
-    martlet bench --cluster a.example.org:7000 --command set --pipeline 16     # see: martlet help bench load
-    redis-benchmark -h a.example.org -p 7000 --cluster -t set,get -P 16
-
-For standalone ports, use `--servers a.example.org:6379,b.example.org:6379` and optionally `--database`. `--rate` measures latency at a fixed load."""
 
 
 def setup(document: Result) -> list[str]:
@@ -69,7 +61,7 @@ def setup(document: Result) -> list[str]:
         f"Linux {facts['kernel']} and {facts['file_system']}, on {facts['date']}{report.stolen(facts)}. "
         "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent.\n\n"
         f"Figures are medians of {document['rounds']} rounds of about {document['seconds']:g} s, which alternate between Martlet and its peer. "
-        "Repeated runs differ by about a tenth. **A pair of figures is always Martlet/peer**, and a ratio above 1 favors Martlet. "
+        "**A pair of figures is always Martlet/peer.** A ratio above 1 favors Martlet; it is a tie if its rounds fall on both sides of 1. "
         f"Values have {VALUE_BYTES} bytes, in {KEYS:,} random keys. `sync` and `periodic` are the [durability modes](guarantees.md#durability). "
         f"Unless named, the peer is one Redis {facts['redis']} with `appendfsync everysec`."))
 
@@ -82,24 +74,24 @@ def standalone(results: Sequence[Result]) -> list[str]:
 
 
 def workloads(results: Sequence[Result]) -> list[str]:
-    return [*section("Throughput", f"Unless noted, {CLIENTS} clients send pipelines of 16 to one `periodic` node. Scripts, pub/sub and "
-                     "blocking pops use the standalone port, and the rest the cluster port. "
-                     f"The durable, two-thread, `PUBLISH` and `BRPOP` rows have [other setups and peers]({method_page.PATH}#throughput)."),
+    return [*section("Throughput", f"Unless noted, {CLIENTS} clients send pipelines of 16 to one `periodic` node "
+                     f"([setups and peers]({method_page.PATH}#throughput))."),
             *table(["Workload", "Requests/s", "Ratio"], 1, [
                 (WORKLOADS[result["row"]].label, pair(result, "throughput", ",.0f"),
-                 f"**{result['ratio']:.2f}** by CPU time" if result["row"] in queues.ROWS else ratio(result)) for result in results])]
+                 (f"**{result['ratio']:.2f}** by CPU time" if result["row"] in queues.ROWS else ratio(result)) + spread(result).tie_mark)
+                for result in results])]
 
 
 def losses(results: Sequence[Result]) -> list[str]:
     rows = []
     for result in results:
         row = result["row"]
-        if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1 and not is_tie(result):
+        if (advantage := 1 / result["ratio"] if row in AT_REST else result["ratio"]) < 1 and not spread(result).is_tie:
             label, cost = (WORKLOADS | AT_REST | CPU_COSTS).get(row) or (f"{result['workload']}, against {result['peer']}", STANDALONE_COSTS.get(row, ""))
             rows.append((label, cost, f"{advantage:.2f}"))
     if not rows:
         return section("Where Martlet loses", "No ratio of this run is below 1.")
-    return [*section("Where Martlet loses", "These are all ratios below 1, except for ties, [applications](#applications) and [scale and distance](#scale-and-distance)."),
+    return [*section("Where Martlet loses", "These are all ratios below 1, except for ties, [applications](#applications), [spread keys](#spread-keys) and [scale and distance](#scale-and-distance)."),
             *table(["Workload", "Main cost", "Ratio"], 2, sorted(rows, key=lambda cells: cells[2]))]
 
 
@@ -127,19 +119,15 @@ def markdown(document: Result) -> str:
         if row in results:
             lines += report.SECTIONS[row](results[row])
     lines += network_report.markdown(document, f"{method_page.PATH}#scale-and-distance")
-    return "\n".join(lines + section("How to measure", HOW_TO_MEASURE)) + "\n"
+    return "\n".join(lines) + "\n"
 
 
-def spread(result: Result) -> str:
-    """The lowest and highest ratio of a headline row's rounds."""
-    return cpu_cost.spread(result) if result["row"] in cpu_cost.ROWS else "{:.2f}–{:.2f}".format(*standalone_port.spread(result))
-
-
-def is_tie(result: Result) -> bool:
-    if result["row"] not in (*standalone_port.ROWS, *cpu_cost.ROWS):
-        return False
-    low, high = map(float, spread(result).split("–"))
-    return low < 1 < high
+def spread(result: Result) -> Spread:
+    row = result["row"]
+    if row in AT_REST or row in pubsub.ROWS:
+        metric = {keys_at_rest.MEMORY: "bytes_per_key", keys_at_rest.RESTART: "first_s"}.get(row, "throughput")
+        return metric_spread(metric, *result["rounds"].values())
+    return (cpu_cost if row in cpu_cost.ROWS else queues if row in queues.ROWS else standalone_port).spread(result)
 
 
 def with_summary(readme: str, document: Result) -> str:
@@ -150,7 +138,7 @@ def with_summary(readme: str, document: Result) -> str:
     emulated = report.results_of(document, cloud.ROWS)
     lines = [*(cloud.summary(emulated) if emulated else []), *(applications.comparison(felt) if felt else []),
              *table(["48 clients", "Peer", "Speed", "Range of rounds"], 2, [
-                 (label, result["peer"], f"{result['ratio']:.2f} ×" + " (tie)" * is_tie(result), spread(result)) for label, result in headlines]), ""]
+                 (label, result["peer"], f"{result['ratio']:.2f} ×" + " (tie)" * spread(result).is_tie, str(spread(result))) for label, result in headlines]), ""]
     lines.append(f"The figures are from commit `{document['machine']['commit']}`. All servers and clients share {document['machine']['cores']} cores and one disk. "
                  "The floor is the least time that three synced logs take there. The rows by CPU time come from `redis-benchmark`.")
     if durable := results.get("sync-set-1"):

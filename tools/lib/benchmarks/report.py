@@ -4,12 +4,13 @@ from collections.abc import Sequence
 from . import network_report
 from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle,
                    imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
-                   snapshots, standalone_port, thread_scaling, throughput)
+                   snapshots, spread_keys, standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 # The single-row sections between throughput and pub/sub, in page order.
 SECTIONS = {
     read_scaling.ROW: read_scaling.markdown,
+    spread_keys.ROW: spread_keys.markdown,
     proxy_reads.ROW: proxy_reads.markdown,
     thread_scaling.ROW: thread_scaling.markdown,
     loop_affinity.ROW: loop_affinity.markdown,

@@ -16,7 +16,7 @@ from .. import peers, redis_benchmark, valkey_servers
 from ..formatting import section, table
 from ..load_generator import VALUE_BYTES
 from ..options import Options
-from ..rounds import Result, alternating, progress
+from ..rounds import Result, alternating, progress, spread_of
 from .standalone_port import is_follower
 
 FOLDER = pathlib.Path(__file__).resolve().parent.parent
@@ -150,7 +150,9 @@ def cells(result: Result) -> list[str]:
     else:
         label = "A script that finds its queue empty, µs" if row == POLL else f"`SET`, µs; the floor is {found['floor']:,.0f}"
         speeds = [found["redis"] / found[role] for role in roles]
-    return [label, f"{found['redis']:,.0f}", *(f"{found[role]:,.0f} (**{speed:.2f} ×**)" for role, speed in zip(roles, speeds, strict=True))]
+    marks = {role: spread_of(result["rounds"][role], result["rounds"]["redis"]).tie_mark for role in roles}
+    return [label, f"{found['redis']:,.0f}",
+            *(f"{found[role]:,.0f} (**{speed:.2f} ×**{marks[role]})" for role, speed in zip(roles, speeds, strict=True))]
 
 
 def comparison(results: Sequence[Result]) -> list[str]:

@@ -10,7 +10,7 @@ from ..formatting import pair, section, table
 from ..load_generator import KEYS, VALUE_BYTES, martlet_bench
 from ..options import Options
 from ..processes import scheduling
-from ..rounds import Result, alternating, medians, progress
+from ..rounds import Result, Spread, alternating, medians, metric_spread, progress
 
 CLIENTS = 48
 # CPU time depends on the neighbors' use of shared caches, so these rows take more and shorter rounds.
@@ -86,11 +86,8 @@ METHOD = ("Pipelined `GET` leads by less under `redis-benchmark` than under `mar
           "pipelines, and waking up costs CPU time.")
 
 
-def spread(result: Result) -> str:
-    """The lowest and highest ratio within a round."""
-    rounds = result["rounds"]
-    ratios = [peer["cpu_us"] / ours["cpu_us"] for ours, peer in zip(rounds["martlet"], rounds[result["peer"]], strict=True)]
-    return f"{min(ratios):.2f}–{max(ratios):.2f}"
+def spread(result: Result) -> Spread:
+    return metric_spread("cpu_us", result["rounds"][result["peer"]], result["rounds"]["martlet"])
 
 
 def markdown(results: Sequence[Result], method_link: str = "") -> list[str]:
@@ -98,6 +95,6 @@ def markdown(results: Sequence[Result], method_link: str = "") -> list[str]:
     return [*section("CPU time under redis-benchmark", (
         f"{CLIENTS} clients load one `periodic` node in {len(results[0]['rounds']['martlet'])} rounds, beside the cheaper of Redis and Valkey. "
         + (f"[The load generator affects the ratios]({method_link})." if method_link else METHOD))),
-        *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Spread", "Sleeps per 100 pipelines"], 2, [
-            (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**", spread(result),
-             pair(result, "sleeps_per_100_pipelines", ".1f")) for result in results])]
+        *table(["Workload", "Peer", "CPU per request, µs", "Ratio", "Spread"], 2, [
+            (CASES[result["row"]].label, result["peer"], pair(result, "cpu_us", ".2f"), f"**{result['ratio']:.2f}**{spread(result).tie_mark}",
+             str(spread(result))) for result in results])]

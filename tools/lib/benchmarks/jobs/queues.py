@@ -15,7 +15,7 @@ from ..formatting import pair, section, table
 from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, Load
 from ..options import Options
 from ..processes import cpu_seconds
-from ..rounds import Result, alternating, medians, progress
+from ..rounds import Result, Spread, alternating, medians, metric_spread, progress
 from .standalone_port import WARMUP_SECONDS, resp_side
 
 CPU = "server_cpu_s_per_million"
@@ -111,10 +111,13 @@ def run(options: Options) -> Iterator[Result]:
                 yield compare(case, servers, options)
 
 
+def spread(result: Result) -> Spread:
+    return metric_spread(CPU, result["peer_rounds"], result["martlet_rounds"])
+
+
 def cells(result: Result) -> list[str]:
-    ratios = [advantage(ours, peer) for ours, peer in zip(result["martlet_rounds"], result["peer_rounds"], strict=True)]
     return [result["workload"], result["peer"], pair(result, CPU, ".1f"), f"**{result['ratio']:.2f}**" + " **slower**" * (result["ratio"] < 1),
-            f"{min(ratios):.2f}–{max(ratios):.2f}", pair(result, "throughput", ",.0f")]
+            str(spread(result)), pair(result, "throughput", ",.0f")]
 
 
 def markdown(results: Sequence[Result], runs: str) -> list[str]:

@@ -12,7 +12,7 @@ from .. import chart, etcd, peers, valkey_servers
 from ..formatting import pair, ratio, section, table
 from ..load_generator import KEYS, VALUE_BYTES, Load, martlet_bench
 from ..options import Options
-from ..rounds import Result, alternating, medians, progress
+from ..rounds import Result, Spread, alternating, medians, metric_spread, progress
 
 CHART = "benchmarks.svg"
 CHART_TITLE = "Martlet's throughput on the standalone port, relative to its peer"
@@ -162,10 +162,8 @@ def run(options: Options) -> Iterator[Result]:
                 yield result | {"notes": notes}
 
 
-def spread(result: Result) -> tuple[float, float]:
-    """The lowest and highest ratio within a round."""
-    ratios = [ours["throughput"] / peer["throughput"] for ours, peer in zip(result["martlet_rounds"], result["peer_rounds"], strict=True)]
-    return min(ratios), max(ratios)
+def spread(result: Result) -> Spread:
+    return metric_spread("throughput", result["martlet_rounds"], result["peer_rounds"])
 
 
 def cost(result: Result, key: str, factor: float = 1) -> str:
@@ -178,10 +176,9 @@ def cost(result: Result, key: str, factor: float = 1) -> str:
 def cells(result: Result) -> list[str]:
     fixed = result["fixed_rate"]
     behind = [name for name in ("Martlet", "peer") if fixed[f"{name.lower()}_median"]["throughput"] < 0.95 * fixed["rate"]]
-    low, high = spread(result)
-    verdict = " tie" if low < 1 < high else " **slower**" * (result["ratio"] < 1)
+    verdict = spread(result).tie_mark or " **slower**" * (result["ratio"] < 1)
     return [result["workload"], result["peer"], pair(result, "throughput", ",.0f"), ratio(result) + verdict,
-            f"{low:.2f}–{high:.2f}", cost(result, "busiest_server_cpu_s_per_million"),
+            str(spread(result)), cost(result, "busiest_server_cpu_s_per_million"),
             f"{fixed['rate']:,}" + f" ({' and '.join(behind)} fell behind)" * bool(behind), cost(fixed, "p99_us", 0.001)]
 
 

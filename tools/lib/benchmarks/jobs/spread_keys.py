@@ -1,5 +1,4 @@
-"""The rows of tools/bench-transactions. Each measures one cost, of which less is better."""
-import argparse
+"""What requests cost with a spread rule for their keys, and without one."""
 import concurrent.futures
 import contextlib
 import pathlib
@@ -13,8 +12,18 @@ from typing import NamedTuple
 
 import harness
 
+from ..formatting import section, table
+from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, martlet_bench
+from ..options import Options
+from ..processes import scheduling
+from ..rounds import Result, progress, spread_of
+
+ROW = "spread-keys"
+ROWS = (ROW,)
+SIDES = ("whole", "spread")
+# A round of all cases takes half a minute.
+MOST_ROUNDS = 3
 Command = Sequence[object]
-CLIENT_COUNT = 50
 END = b"$10\r\nend marker\r\n"
 
 
@@ -34,9 +43,17 @@ class Bench:
         with self.connect() as link:
             exchange(link, encode(commands))
 
+    def spread(self) -> None:
+        """Adds rules for this module's keys and for those of `martlet bench`."""
+        self.send([("FLUSHDB",), ("MSET", "cache:0", 0, "key:0", 0)])
+        subprocess.run([harness.MARTLET, "spread", f"--connect=127.0.0.1:{self.nodes.nodes[0]['cluster_port']}", "--quiet",
+                        "--add", "cache:", "--add", "key:"], check=True, stdout=subprocess.DEVNULL)
+
     def cpu_seconds(self) -> list[float]:
-        return [sum(int(task.read_text().split()[0]) for task in pathlib.Path(f"/proc/{node['pid']}/task").glob("*/schedstat")) / 1e9
-                for node in self.nodes.nodes]
+        return [scheduling(node["pid"])[0] for node in self.nodes.nodes]
+
+    def busiest_microseconds(self, before: Sequence[float]) -> float:
+        return max(end - start for start, end in zip(before, self.cpu_seconds(), strict=True)) * 1e6
 
     def written_bytes(self) -> int:
         return sum(int(pathlib.Path(f"/proc/{node['pid']}/io").read_text().split("wchar: ")[1].split()[0]) for node in self.nodes.nodes)
@@ -119,7 +136,7 @@ def many_keys(bench: Bench) -> float:
 
 def busiest_node(bench: Bench, draw: Callable[[], list[Command]]) -> float:
     count = bench.scaled(200)
-    requests = [[transaction(draw()) for _ in range(count)] for _ in range(CLIENT_COUNT)]
+    requests = [[transaction(draw()) for _ in range(count)] for _ in range(CLIENTS)]
 
     def work(number: int) -> None:
         with bench.connect(number) as link:
@@ -127,9 +144,17 @@ def busiest_node(bench: Bench, draw: Callable[[], list[Command]]) -> float:
                 exchange(link, request)
 
     before = bench.cpu_seconds()
-    with concurrent.futures.ThreadPoolExecutor(CLIENT_COUNT) as pool:
-        list(pool.map(work, range(CLIENT_COUNT)))
-    return max(end - start for start, end in zip(before, bench.cpu_seconds(), strict=True)) / count / CLIENT_COUNT * 1e6
+    with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
+        list(pool.map(work, range(CLIENTS)))
+    return bench.busiest_microseconds(before) / count / CLIENTS
+
+
+def single_keys(bench: Bench) -> float:
+    servers = ",".join(f"127.0.0.1:{node['plain_port']}" for node in bench.nodes.nodes)
+    before, count = bench.cpu_seconds(), bench.scaled(200_000)
+    martlet_bench("--servers", servers, "--command", "set", "--clients", CLIENTS, "--pipeline", 16, "--keys", KEYS, "--size", VALUE_BYTES,
+                  "--requests", count, "--warmup", 0)
+    return bench.busiest_microseconds(before) / count
 
 
 def longest_wait(bench: Bench) -> float:
@@ -154,49 +179,60 @@ def random_key() -> str:
     return f"cache:{random.randrange(100_000)}"
 
 
-class Row(NamedTuple):
+class Case(NamedTuple):
     title: str
     measure: Callable[[Bench], float]
+    node_count: int = 3
 
 
-ROWS = [
-    Row("`SET`, and `SADD` to a set of 100,000: kB written by all nodes", large_set),
-    Row("800 `HGET`s: CPU ms of all nodes", wide_read),
-    Row("10,000 `EXPIRE`s on 100 MB: ms", many_large_values),
-    Row("1,000,000 `DEL`s: s", many_keys),
-    Row("`INCR` of two random keys, 50 connections: CPU µs of the busiest node",
-        lambda bench: busiest_node(bench, lambda: [("INCR", random_key()), ("INCR", random_key())])),
-    Row("`INCR` of a random key and of a shared one, 50 connections: the same",
-        lambda bench: busiest_node(bench, lambda: [("INCR", random_key()), ("INCR", "cache:tag:1")])),
-    Row("A script on a sorted set of 1,000,000: longest wait of scripts on other keys, ms", longest_wait),
-]
+def two_keys(bench: Bench) -> float:
+    return busiest_node(bench, lambda: [("INCR", random_key()), ("INCR", random_key())])
 
 
-def median(bench: Bench, row: Row, rounds: int) -> float:
+CASES = (
+    Case("`SET`, pipeline 16, µs", single_keys),
+    Case("… on nine nodes", single_keys, 9),
+    Case("`MULTI`, two random keys, µs", two_keys),
+    Case("… on nine nodes", two_keys, 9),
+    Case("`MULTI`, 800 `HGET`s, CPU ms of all nodes", wide_read),
+    Case("`MULTI`, `SET`, `SADD` to 100,000 members, kB written", large_set),
+    Case("`MULTI`, 10,000 `EXPIRE`s on 100 MB, ms", many_large_values),
+    Case("`MULTI`, 1,000,000 `DEL`s, s", many_keys),
+    Case("Longest wait of scripts while another borrows 1,000,000 members, ms", longest_wait),
+)
+
+
+def measure(bench: Bench, case: Case, round_count: int) -> list[float]:
     figures = []
-    for _ in range(rounds):
+    for _ in range(round_count):
         bench.send([("FLUSHDB",)])
-        figures.append(row.measure(bench))
-    return statistics.median(figures)
+        figures.append(case.measure(bench))
+    return figures
 
 
-def main(description: str) -> None:
-    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--scale", type=float, default=1, help="multiplies the counts of keys and requests")
-    parser.add_argument("--only", default="", help="a part of the rows' titles, such as HGET")
-    options = parser.parse_args()
-    rows = [row for row in ROWS if options.only in row.title]
-    if not rows:
-        parser.error(f"no row has '{options.only}' in its title")
-    with harness.cluster(options.nodes, (f"cluster.shards={max(4, options.nodes)}", "cluster.shards-per-node=0")) as nodes:
-        bench = Bench(nodes, options.scale)
-        without = [median(bench, row, options.rounds) for row in rows]
-        bench.send([("FLUSHDB",), ("SET", "cache:0", 0)])
-        subprocess.run([harness.MARTLET, "spread", f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--quiet", "--add", "cache:"],
-                       check=True, stdout=subprocess.DEVNULL)
-        print("| Transaction | Without a rule | With a rule | Ratio |\n|---|--:|--:|--:|")
-        for row, base in zip(rows, without, strict=True):
-            cost = median(bench, row, options.rounds)
-            print(f"| {row.title} | {base:.3g} | {cost:.3g} | {cost / base:.1f} |", flush=True)
+def run(options: Options) -> Iterator[Result]:
+    results: list[Result] = [{"title": case.title} for case in CASES]
+    for node_count in (3,) if options.quick else (3, 9):
+        progress(f"== {ROW}: {node_count} nodes, without a rule and then with one")
+        chosen = [(case, result) for case, result in zip(CASES, results, strict=True) if case.node_count == node_count]
+        with harness.cluster(node_count, (f"cluster.shards={max(4, node_count)}", "cluster.shards-per-node=0", *options.node_settings)) as nodes:
+            nodes.wait_balanced()
+            bench = Bench(nodes, 0.01 if options.quick else 1)
+            for side in SIDES:
+                if side == "spread":
+                    bench.spread()
+                for case, result in chosen:
+                    result[side] = measure(bench, case, min(options.rounds, MOST_ROUNDS))
+    yield {"row": ROW, "cases": [result for result in results if "spread" in result]}
+
+
+def cells(case: Result) -> list[str]:
+    whole, spread = (statistics.median(case[side]) for side in SIDES)
+    return [case["title"], f"{whole:.3g}", f"{spread:.3g}", f"**{spread / whole:.1f}**" + spread_of(case["spread"], case["whole"]).tie_mark]
+
+
+def markdown(result: Result) -> list[str]:
+    return [*section("Spread keys", (
+        f"Costs without and with a [spread rule](scaling.md), so **lower is better**; medians of {len(result['cases'][0]['spread'])} rounds on three nodes. "
+        f"The µs are the busiest node's CPU time per request, from {CLIENTS} connections.")),
+        *table(["Request", "Without", "With", "Factor"], 1, [cells(case) for case in result["cases"]])]
