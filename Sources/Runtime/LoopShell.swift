@@ -637,6 +637,7 @@ final class LoopShell {
         core.stop(now: now)
         let timer = LoopTimer(loop: loop)
         timer.start(milliseconds: Self.stopMilliseconds) { [unowned self] in
+            context.log(.warning, "waiting for the disk to finish its writes before exiting")
             context.state.worsen(to: .stopTimedOut)
             loop.stop()
         }

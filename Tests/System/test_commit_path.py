@@ -1,6 +1,7 @@
 """What a write on three `sync` nodes waits for, and what it sends."""
 import os
 import pathlib
+import signal
 import statistics
 import struct
 import time
@@ -37,6 +38,19 @@ def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
         nodes.wait_ready()
         with Connection(nodes.nodes[0]["plain_port"], database) as client:
             assert client.run("INCR", "count") == 21
+
+
+def test_a_node_that_cannot_stop_names_its_hung_disk(tmp_path, monkeypatch):
+    hangs = tmp_path / "hangs"
+    for name, value in shims.fault("fdatasync", 0, "/journal-", hangs).items():
+        monkeypatch.setenv(name, value)
+    with harness.cluster(1, ["cluster.shards=1"]) as nodes:
+        hangs.touch()
+        os.kill(nodes.nodes[0]["pid"], signal.SIGTERM)
+        try:
+            harness.wait_until(lambda: "waiting for the disk" in (nodes.path / "node-1/node.log").read_text(), 60, "the log names the cause")
+        finally:
+            hangs.unlink()
 
 
 def test_a_lone_write_causes_few_empty_segments(tmp_path, monkeypatch):
