@@ -117,7 +117,9 @@ private struct OverlapRig {
             let durable = entries.prefix(durableCount).filter { $0.group == group }.map(\.entry)
             for entry in durable.suffix(6) {
                 guard var page = wal.page(of: group, holding: entry.index) else { continue }
-                (page.first, page.last) = (entry.index, min(page.last, durable.last!.index))
+                (page.first, page.last) = (
+                    entry.index, min(page.last, (durable.last ?? entry).index)
+                )
                 let bytes = Array(try disk.read(.segment(page.range.segment))[page.range.bytes])
                 try check(
                     page.entries(of: group, in: bytes)?.first == entry,

@@ -216,7 +216,6 @@ def run(options: Options) -> Iterator[Result]:
         progress(f"== {ROW}: {node_count} nodes, without a rule and then with one")
         chosen = [(case, result) for case, result in zip(CASES, results, strict=True) if case.node_count == node_count]
         with harness.cluster(node_count, (f"cluster.shards={max(4, node_count)}", "cluster.shards-per-node=0", *options.node_settings)) as nodes:
-            nodes.wait_balanced()
             bench = Bench(nodes, 0.01 if options.quick else 1)
             for side in SIDES:
                 if side == "spread":
