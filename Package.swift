@@ -24,6 +24,8 @@ let common =
         // LLVM gets a target as a whole, not file by file, and so inlines what Swift's own optimizer has left.
         .unsafeFlags(
             ["-Xfrontend", "-enable-single-module-llvm-emission"], .when(configuration: .release)),
+        // Lets the linker pack the hot functions.
+        .unsafeFlags(["-Xfrontend", "-function-sections"], .when(configuration: .release)),
     ]
 
 let internalImports = SwiftSetting.enableUpcomingFeature("InternalImportsByDefault")
@@ -79,6 +81,13 @@ let wrapped = [
 let lua: [LinkerSetting] =
     [.unsafeFlags(wrapped.flatMap { ["-Xlinker", "--wrap=\($0)"] })]
     + [":liblua5.1-bitop.a", ":liblua5.1.a", "crypto", "m"].map { .linkedLibrary($0) }
+
+/// Puts the functions of a lone request next to each other. Tests/System/test_lone_write.py writes their list.
+let packedHotCode = LinkerSetting.unsafeFlags(
+    [
+        "-use-ld=gold", "-Xlinker",
+        "--section-ordering-file=\(Context.packageDirectory)/Sources/hot-code.txt",
+    ], .when(configuration: .release))
 
 let package = Package(
     name: "martlet",
@@ -253,7 +262,7 @@ let package = Package(
                 "Keyspace", "CTestkitEntry", argumentParser,
                 .product(name: "Logging", package: "swift-log"),
             ],
-            swiftSettings: unoptimized),
+            swiftSettings: unoptimized, linkerSettings: [packedHotCode]),
         .executableTarget(
             name: "martlet-testkit",
             dependencies: [

@@ -231,7 +231,7 @@ class Servers(NamedTuple):
 
 @contextlib.contextmanager
 def node(path: pathlib.Path, clock: SlowClock, base: int, *options: str, is_counted: bool = True,
-         is_proxy: bool = False) -> Iterator[Node]:
+         is_proxy: bool = False, durability: str = "periodic", profiler_options: tuple[str, ...] = ()) -> Iterator[Node]:
     """A node with one loop, or a proxy, in a folder of its own."""
     path.mkdir()
     program = [str(MARTLET)]
@@ -240,9 +240,9 @@ def node(path: pathlib.Path, clock: SlowClock, base: int, *options: str, is_coun
         subprocess.run(["objcopy", "-g", str(MARTLET), str(path / "martlet")], check=True)
         program = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes",
                    f"--toggle-collect={MAIL}", "--collect-atstart=yes", f"--callgrind-out-file={path}/counts",
-                   str(path / "martlet")]
+                   *profiler_options, str(path / "martlet")]
     role = ["proxy", "--listen.metrics", f"127.0.0.1:{base + 80}"] if is_proxy else [
-        "serve", "--durability", "periodic", "--node.loops", "1", "--node.data-dir", str(path / "data"),
+        "serve", "--durability", durability, "--node.loops", "1", "--node.data-dir", str(path / "data"),
         "--listen.cluster", f"127.0.0.1:{base}", "--listen.admin", f"127.0.0.1:{base + 80}",
         "--listen.peer", f"127.0.0.1:{base + 10000}"]
     with (path / "log").open("wb") as log:

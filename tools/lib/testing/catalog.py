@@ -68,6 +68,7 @@ SYSTEM_PATHS = {
     "Sources/CPrimitives": "arm64",
     "Sources/Replication/Durability": "durability_databases",
     "Sources/ScatterGather": "sharded_recipes",
+    "Sources/hot-code.txt": "lone_write",
     "Sources/Journal": "corruption disks faults overlapping_writes",
     "Sources/Replication": "eviction faults splits",
     "Sources/Replication/Memory": "overload",
