@@ -1,11 +1,14 @@
 // Preloaded into a server, moves the time of day that it sees by the nanoseconds in the file CLOCK_FILE, which may change at
 // any moment. The clocks that only run forward stay as they are.
+//
+// It also makes each fsync take a millisecond longer, as on a cloud disk, so that a WAL has two writes in flight.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
@@ -47,4 +50,9 @@ time_t time(time_t *result) {
     clock_gettime(CLOCK_REALTIME, &exact);
     if (result) *result = exact.tv_sec;
     return exact.tv_sec;
+}
+
+int fdatasync(int file) {
+    usleep(1000);
+    return (int)syscall(SYS_fdatasync, file);
 }
