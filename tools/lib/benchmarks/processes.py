@@ -2,6 +2,7 @@
 import os
 import pathlib
 import re
+import time
 from collections.abc import Iterable
 
 
@@ -11,6 +12,11 @@ def cpu_seconds(pids: Iterable[int]) -> float:
         fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         ticks += int(fields[11]) + int(fields[12])
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def precise_cpu_seconds(pid: int) -> float:
+    """Includes threads that have ended. The ID is that of `clock_getcpuclockid`, which Python lacks."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def resident_bytes(pid: int) -> int:

@@ -39,7 +39,8 @@ def bullmq(url: str, name: str) -> tuple[Producer, Worker]:
         execute(job.data["is_last"])
 
     async def serve() -> None:
-        worker = bullmq.Worker(name, process, options)
+        # The default wait of 5 s equals redis-py's socket timeout, so a worker that has been idle would be reconnecting.
+        worker = bullmq.Worker(name, process, options | {"drainDelay": 1})
         await asyncio.Event().wait()
         await worker.close()
 

@@ -15,7 +15,7 @@ import harness
 from ..formatting import section, table
 from ..load_generator import CLIENTS, KEYS, VALUE_BYTES, martlet_bench
 from ..options import Options
-from ..processes import scheduling
+from ..processes import precise_cpu_seconds
 from ..rounds import Result, progress, spread_of
 
 ROW = "spread-keys"
@@ -50,7 +50,7 @@ class Bench:
                         "--add", "cache:", "--add", "key:"], check=True, stdout=subprocess.DEVNULL)
 
     def cpu_seconds(self) -> list[float]:
-        return [scheduling(node["pid"])[0] for node in self.nodes.nodes]
+        return [precise_cpu_seconds(node["pid"]) for node in self.nodes.nodes]
 
     def busiest_microseconds(self, before: Sequence[float]) -> float:
         return max(end - start for start, end in zip(before, self.cpu_seconds(), strict=True)) * 1e6
