@@ -38,6 +38,9 @@ struct SimulateCommand: ParsableCommand {
     @Option(help: "Run one seed and show what happened.")
     var replay: UInt64?
 
+    @Flag(help: "With --replay: show the second run, which has no checkers and no fast paths.")
+    var secondRun = false
+
     @Option(help: "Plant a bug; --list-bugs names them.")
     var bug: PlantedBug?
 
@@ -64,6 +67,9 @@ struct SimulateCommand: ParsableCommand {
 
     func validate() throws {
         guard !digests || bug == nil else { throw ValidationError("--digests goes without --bug") }
+        guard !secondRun || replay != nil else {
+            throw ValidationError("--second-run needs --replay")
+        }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); at least 1 is needed") }
         guard 3...250 ~= nodes ?? 3, 1...1024 ~= shards else {
             throw ValidationError("--nodes takes 3 to 250, and --shards 1 to 1024")
@@ -131,7 +137,8 @@ struct SimulateCommand: ParsableCommand {
     }
 
     private func show(_ seed: UInt64) throws {
-        let report = Simulation.run(seed: seed, bug: bug, traceLineCount: 200) {
+        let report = Simulation.run(seed: seed, bug: bug, isJudged: !secondRun, traceLineCount: 200)
+        {
             Console.print($0)
         }
         Console.print("\(report.plan)")
