@@ -175,6 +175,25 @@ import Topology
             equals: (example.isUse ? ":0\r\n" : ":5\r\n"))
     }
 
+    /// The simulator's second run relies on equal frames without the fast paths.
+    @Test func fastPathsReportAccessesAsGeneralRoutingDoes() throws {
+        let idleTimes = try [true, false].map { takesFastPath in
+            let rig = try ClusterRig { _, settings in settings.takesFastPath = takesFastPath }
+            rig.link()
+            let client = rig.connect(1, .plain)
+            _ = rig.run([["SET", "k", "a"]], on: client)
+            _ = rig.run([get], on: client)
+            rig.advance(milliseconds: 5000)
+            let before = rig.counters(1).followerReads
+            _ = rig.run([get], on: client)
+            expect(rig.counters(1).followerReads, equals: before + 1)
+            let scans = Array(repeating: ["SSCAN", "set", "0"], count: 10)
+            _ = rig.run([["SET", "other", "b"]] + scans, on: client)
+            return rig.run([["OBJECT", "IDLETIME", "k"]], on: rig.connect(0, .plain))
+        }
+        expect(idleTimes[0], equals: idleTimes[1])
+    }
+
     @Test func quorumReadsAreConfirmedByARound() throws {
         let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
         rig.link()

@@ -293,8 +293,10 @@ struct FollowerReads: ~Copyable {
         _ request: borrowing Request, _ row: Int, at location: KeyLocation,
         for requester: Requester, _ replicas: inout Replicas, _ services: inout LoopServices
     ) -> Bool {
-        // `OBJECT IDLETIME` must know of the client's own reads.
-        if services.executor.table.rows[row].differsByReplica {
+        // `OBJECT IDLETIME` must know of the client's own reads. No simple command needs them, and the fast paths report none.
+        if services.executor.table.rows[row].differsByReplica,
+            !services.executor.table.rows[row].isSimple
+        {
             accesses.report(replicas, &services)
         }
         guard let shard = replicas.shard(of: location.slot),
