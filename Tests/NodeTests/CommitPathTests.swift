@@ -3,6 +3,7 @@ import Expectations
 import Journal
 import Primitives
 import Testing
+import Topology
 
 @testable import Node
 @testable import NodeProtocol
@@ -163,5 +164,37 @@ import Testing
             expect(rig.run([["INCR", "{b}n"]], on: client), equals: ":\(count)\r\n")
         }
         expect(earlyCount, equals: 4)
+    }
+
+    @Test("beside a periodic database, a follower still starts its fsync before it applies")
+    func backgroundFsyncBeforeApply() throws {
+        let rig = try ClusterRig()
+        rig.link()
+        let change = ParameterChange(
+            node: ClusterRig.nodeID(0), mark: ParameterChangeMark(process: 1, number: 1),
+            values: [ParameterValue(DurabilityRules.parameterName, "0:periodic")])
+        rig.propose(.setParameters(change))
+        rig.advance(milliseconds: 200)
+        let (cache, client) = (rig.connect(0, .plain), rig.connect(0))
+        for _ in 0..<3 { expect(rig.run([["SET", "k", "v"]], on: cache), equals: "+OK\r\n") }
+        var earlyCount = 0
+        rig.beforeTurn = { node, _ in
+            guard node == 1 else { return }
+            rig.withReplica(on: node) { core, _ in
+                var (requests, effects) = ([LoopEffect](), [LoopEffect]())
+                core.startFsync(now: rig.now, into: &requests)
+                if requests.isEmpty { return }
+                core.diskCompleted(.done, now: rig.now)
+                core.takeAcknowledgements(now: rig.now, into: &effects)
+                for effect in effects {
+                    if case .syncSegment = effect { earlyCount += 1 }
+                    core.services.outbox.add(effect)
+                }
+            }
+        }
+        for count in 1...5 {
+            expect(rig.run([["INCR", "{b}n"]], on: client), equals: ":\(count)\r\n")
+        }
+        expect(earlyCount, above: 3)
     }
 }

@@ -186,7 +186,10 @@ package struct LoopCore: ~Copyable {
     }
 
     /// If those requests have completed at once, as writes of periodic entries do, lets their acknowledgement leave before the apply too.
+    /// Entries of `sync` databases in such a write get their fsync instead.
     package mutating func takeAcknowledgements(now: Moment, into effects: inout [LoopEffect]) {
+        if replicas.runState.hasFailed { return }
+        services.outbox.takeDiskRequests(into: &effects)
         services.outbox.takeRaftFrames(now: now.boot, into: &effects)
     }
 

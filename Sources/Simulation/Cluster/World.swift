@@ -343,6 +343,10 @@ final class World {
         if plan.nodeDurability == .sync {
             var requests: [LoopEffect] = []
             host.core.startFsync(now: moment(life.node), into: &requests)
+            // Only beside a periodic database does the real shell complete writes at once.
+            if plan.periodicDatabase != nil, !requests.isEmpty {
+                host.core.takeAcknowledgements(now: moment(life.node), into: &requests)
+            }
             for request in requests { perform(request, life, loop) }
         }
         host.core.endTurn(now: moment(life.node))
