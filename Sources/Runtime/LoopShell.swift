@@ -197,6 +197,9 @@ final class LoopShell {
         if index == 0 { context.workers.close() }
         controlPlane?.finish()
         disk?.finish()
+        if fsyncs?.outstandingCount ?? 0 > 0 || snapshots?.outstandingCount ?? 0 > 0 {
+            context.log(.info, Self.diskWaitNotice)
+        }
         fsyncs?.finish()
         snapshots?.finish()
         wal?.finish()
@@ -637,7 +640,7 @@ final class LoopShell {
         core.stop(now: now)
         let timer = LoopTimer(loop: loop)
         timer.start(milliseconds: Self.stopMilliseconds) { [unowned self] in
-            context.log(.warning, "waiting for the disk to finish its writes before exiting")
+            context.log(.warning, Self.diskWaitNotice)
             context.state.worsen(to: .stopTimedOut)
             loop.stop()
         }
@@ -652,6 +655,7 @@ final class LoopShell {
     /// How long it may take to tell other nodes all that their subscribers must hear from this one.
     private static let messageMilliseconds = 1000
     private static let stopMilliseconds = 5000
+    private static let diskWaitNotice = "waiting for the disk to finish its writes before exiting"
 
     /// Whether nothing is taken from clients any more.
     var isDisconnecting: Bool { disconnectingSince != nil }

@@ -40,14 +40,20 @@ def test_followers_commit_without_the_leaders_disk(tmp_path, monkeypatch):
             assert client.run("INCR", "count") == 21
 
 
-def test_a_node_that_cannot_stop_names_its_hung_disk(tmp_path, monkeypatch):
+@pytest.mark.parametrize("file", ["/journal-", ".part"], ids=["wal", "snapshot"])
+def test_a_node_that_cannot_stop_names_its_hung_disk(tmp_path, monkeypatch, file):
     hangs = tmp_path / "hangs"
-    for name, value in shims.fault("fdatasync", 0, "/journal-", hangs).items():
+    for name, value in shims.fault("fdatasync", 0, file, hangs).items():
         monkeypatch.setenv(name, value)
-    with harness.cluster(1, ["cluster.shards=1"]) as nodes:
+    with harness.cluster(1, ["cluster.shards=1", "journal.segment-size=1mb", "journal.snapshot-after=1mb"]) as nodes:
         hangs.touch()
-        os.kill(nodes.nodes[0]["pid"], signal.SIGTERM)
         try:
+            if file == ".part":
+                with Connection(nodes.nodes[0]["plain_port"], 0) as client:
+                    for number in range(300):
+                        client.run("SET", f"key:{number}", "x" * 10_000)
+                harness.wait_until(hangs.read_text, 60, "the snapshot's fsync hangs")
+            os.kill(nodes.nodes[0]["pid"], signal.SIGTERM)
             harness.wait_until(lambda: "waiting for the disk" in (nodes.path / "node-1/node.log").read_text(), 60, "the log names the cause")
         finally:
             hangs.unlink()

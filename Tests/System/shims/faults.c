@@ -3,7 +3,7 @@
    FAULT_CALL   access, fdatasync, fsync, getaddrinfo, pread, pwrite or readdir
    FAULT_ERROR  the number of the error. EINTR comes every other time: when the call is made again, it works. With 0, fdatasync and pwrite hang.
    FAULT_PATH   a part of the path that the call concerns, or of the name that is looked up
-   FAULT_WHILE  a file: without it nothing fails. If the variable is missing, it always does.
+   FAULT_WHILE  a file: without it nothing fails. If the variable is missing, it always does. A hanging fdatasync writes a byte into it.
 
    pread and getaddrinfo don't fail, but hang. The latter finds every name that ends in .test on this machine.
 
@@ -53,10 +53,18 @@ static int fails_on(const char *call, int descriptor) {
 
 int access(const char *path, int mode) { return fails("access", path) ? -1 : REAL(access)(path, mode); }
 
+static void note_hang(void) {
+    FILE *file = getenv("FAULT_WHILE") ? fopen(getenv("FAULT_WHILE"), "r+") : NULL;
+    if (!file) return;
+    fputc('!', file);
+    fclose(file);
+}
+
 int fdatasync(int file) {
     if (getenv("FSYNC_DELAY")) usleep(atoi(getenv("FSYNC_DELAY")));
     while (fails_on("fdatasync", file)) {
         if (errno != 0) return -1;
+        note_hang();
         usleep(10000);
     }
     return REAL(fdatasync)(file);
