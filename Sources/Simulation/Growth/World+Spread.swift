@@ -40,14 +40,20 @@ extension World {
         beginBurst(for: .milliseconds(1_200))
     }
 
-    /// A mixed seed often changes a single rule, so that some moves find no key.
+    /// A mixed seed often changes a single rule, so that some moves find no key. That is mostly the rule of the locks if no loans carry
+    /// the fencing tokens anyway.
     private func drawPrefixes(after rules: SpreadRules) -> [String] {
         let all = mixed == nil ? SpreadRequest.prefixes : MixedWorkload.spreadPrefixes.sorted()
+        func toggling(_ changed: String) -> [String] {
+            all.filter { rules.goal.contains($0) != ($0 == changed) }
+        }
+        if plan.features?.contains(.locks) == true, !plan.hasLoans, random.chance(percent: 60) {
+            return toggling(MixedWorkload.lockPrefix)
+        }
         guard mixed != nil, rules.version > 0, random.chance(percent: 50) else {
             return all.filter { _ in random.chance(percent: 65) }
         }
-        let changed = random.choice(of: all)
-        return all.filter { rules.goal.contains($0) != ($0 == changed) }
+        return toggling(random.choice(of: all))
     }
 
     /// Waits until the home shard's leader, or an owner's, has a loan in its ledger, and then crashes or isolates it.

@@ -16,7 +16,7 @@ struct MixedDrawer {
     }
 
     static let keyPrefix = "m"
-    private static let lockPrefix = "l"
+    static let lockPrefix = "l"
     private static let clockPrefix = "t"
     /// Keys that begin with `mh` stay on the home shard.
     static let spreadPrefixes = ["ma", "mb", lockPrefix, clockPrefix]

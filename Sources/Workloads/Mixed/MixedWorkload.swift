@@ -47,6 +47,7 @@ package final class MixedWorkload: FamilyWorkload {
     package static let clientCount = roles.count
     /// The prefixes that rules may spread.
     package static let spreadPrefixes = SpreadRequest.prefixes + MixedDrawer.spreadPrefixes
+    package static let lockPrefix = MixedDrawer.lockPrefix
     private static let stream = CaptureWorkload.stream
     private static let channelPrefix = "__keyspace@0__:"
     /// Longer than a node waits for a shard.
