@@ -63,7 +63,7 @@ def markdown(document: Result, method_link: str = "") -> list[str]:
         return []
     peers = sorted({result["peer"] for result in results.values() if "peer" in result})
     text = (f"{' and '.join(['Martlet', *peers])} ran in network namespaces, with data in memory. "
-            "**Capacities are projections** from the busiest node's CPU time to a core per node" + f" ([method and commits]({method_link}))" * bool(method_link)
+            "**Capacities are projections** from the busiest node's CPU time to a core per node" + f" ([method]({method_link}))" * bool(method_link)
             + ". Valkey replicates asynchronously.")
     return [*section(TITLE, text), *scale_report.capacity_table(results), *distance_report.markdown(results), *scale_report.idle_table(results),
             *([] if method_link else ["", "### Method", "", method(document)])]

@@ -18,7 +18,7 @@ class Workload(NamedTuple):
 
 
 KERNEL = "The kernel takes most of the time on both sides."
-QUORUM = "Three nodes sync to one disk, and the peer does not replicate."
+QUORUM = "Three nodes sync to one disk; the peer is unreplicated."
 POP = "Each element needs a `send`, and each blocked request is logged."
 LOGGED = "Messages go through the Raft log and are synced."
 READ_INDEX = "The follower asks the leader for a read index."
@@ -59,7 +59,7 @@ def setup(document: Result) -> list[str]:
     return section("Hardware and method", (
         f"Martlet `{facts['commit']}` ran on {facts['cores']} cores of {facts['cpu']} with {facts['memory_gib']} GiB, {facts['system']}, "
         f"Linux {facts['kernel']} and {facts['file_system']}, on {facts['date']}{report.stolen(facts)}. "
-        "**All servers and the load generator share the cores and one disk**, and use loopback, so network latency is absent.\n\n"
+        "**All servers and the load generator share the cores and one disk**, and use loopback.\n\n"
         f"Figures are medians of {document['rounds']} rounds of about {document['seconds']:g} s, which alternate between Martlet and its peer. "
         "**A pair of figures is always Martlet/peer.** A ratio above 1 favors Martlet; it is a tie if its rounds fall on both sides of 1. "
         f"Values have {VALUE_BYTES} bytes, in {KEYS:,} random keys. `sync` and `periodic` are the [durability modes](guarantees.md#durability). "
@@ -67,7 +67,7 @@ def setup(document: Result) -> list[str]:
 
 
 def standalone(results: Sequence[Result]) -> list[str]:
-    return [*section("Standalone port", "Unless noted, Martlet runs three nodes with default settings (`sync`), and clients are spread over them."),
+    return [*section("Standalone port", "Unless noted, clients are spread over three nodes with default settings (`sync`)."),
             *standalone_port.comparison(results), "",
             f"The [method]({method_page.PATH}#standalone-port) defines the columns and peers. `WAITAOF` matches Martlet's durability. "
             "A lock takes etcd two round trips and Martlet one, which favors Martlet."]
