@@ -145,6 +145,9 @@ extension LoopCore {
         services.executor.classify(
             request, byteLimit: services.settings.limits.writeByteCount, &hints)
         services.connections[index].firstRequest.keep(request, hints)
+        if !services.connections[index].firstRequest.isKept {
+            services.keepParsed(request, hints, at: 0, of: index)
+        }
         guard byteCount == bytes.count, request.count > 1, let slot = database.slot ?? hints.slot
         else { return false }
         // A pipelined or large `PUBLISH` would overtake a deferred subscription.
@@ -220,12 +223,13 @@ extension LoopCore {
             services.connections.areKeysPrefetched = false
             services.executor.calls.pause()
         }
-        while used < bytes.count {
+        var wait: WaitReason?
+        requests: while used < bytes.count {
             if let reason = services.isTurnSpent
                 ? .turn : services.connections.replyWaitReason(of: index)
             {
-                services.connections.suspend(index, until: reason, now: now)
-                return used
+                wait = reason
+                break
             }
             if parser.isAuthenticated != services.connections[index].isAuthenticated {
                 parser = services.connections.parser(for: index)
@@ -278,24 +282,30 @@ extension LoopCore {
             case .executedThenWait, .acceptedThenWait:
                 services.connections.requestUsed(by: index)
                 services.connections[index].subrequestUsed()
-                services.connections.suspend(index, until: .replies, now: now)
-                return used + usedByteCount
+                (used, wait) = (used + usedByteCount, .replies)
+                break requests
             case .wait(let reason):
                 // It is counted when it is tried again.
                 if !services.connections[index].carriesSubrequests {
                     services.statistics.commands -= 1
                 }
-                services.connections.suspend(index, until: reason, now: now)
-                return used
+                if parsed.isKept { ahead.putBack() } else { ahead.removeAll() }
+                wait = reason
+                break requests
             case .close:
                 services.connections.requestUsed(by: index)
                 return bytes.count
             }
         }
+        guard let wait else { return used }
+        if !ahead.isUsedUp, parser.isAuthenticated {
+            services.keepParsed(&ahead, in: bytes.extracting(droppingFirst: used), of: index)
+        }
+        services.connections.suspend(index, until: wait, now: now)
         return used
     }
 
-    /// Starts `ahead` with the session's first request, if that is parsed already.
+    /// Starts `ahead` with the session's requests that are parsed already.
     @inline(always)
     private mutating func takeKeptRequest(
         of index: SessionIndex, in bytes: Span<UInt8>, after arrival: Arrival?,
@@ -304,7 +314,10 @@ extension LoopCore {
         var (mayHaveKeys, mayHaveRun) = (true, false)
         services.connections.areKeysPrefetched = arrival != nil
         let end = services.connections[index].firstRequest.byteCount
-        if !services.connections[index].firstRequest.isKept || end > bytes.count {
+        if services.connections[index].firstRequest.isContinued {
+            ahead.append(keptOf: bytes, of: index, &services)
+            mayHaveRun = arrival == nil && !ahead.isUsedUp
+        } else if !services.connections[index].firstRequest.isKept || end > bytes.count {
             if arrival != nil {
                 ahead.append(.none, services.connections[index].firstRequest.hints)
             }

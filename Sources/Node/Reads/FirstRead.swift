@@ -14,30 +14,43 @@ struct FirstRead {
     init?(keeping input: Span<UInt8>, of index: SessionIndex, _ services: inout LoopServices) {
         let database = services.connections[index].database
         guard !database.isSharded else { return nil }
-        if services.connections[index].firstRequest.isKept {
-            let kept = services.connections[index].firstRequest
-            self.init(kept.request(in: input), kept.hints, in: database, services)
+        guard services.connections[index].firstRequest.isKept else {
+            self.init(at: 0, of: input, of: index, &services)
             return
         }
-        var frame = RequestFrame()
-        guard let (byteCount, hints) = Self.parse(input, of: index, into: &frame, services) else {
-            return nil
-        }
-        let request = Request(bytes: input.extracting(first: byteCount), frame: frame)
-        if byteCount <= arrivalByteLimit, services.connections[index].partial.isEmpty {
-            services.connections[index].firstRequest.keep(request, hints)
-        }
-        self.init(request, hints, in: database, services)
+        let kept = services.connections[index].firstRequest
+        self.init(kept.request(in: input), kept.hints, in: database, services)
     }
 
-    init?(_ input: Span<UInt8>, of index: SessionIndex, _ services: borrowing LoopServices) {
+    /// The same for the first or second request, which begins at `offset`.
+    @inline(never)
+    init?(
+        at offset: Int, of input: Span<UInt8>, of index: SessionIndex,
+        _ services: inout LoopServices
+    ) {
+        let (database, rest) = (
+            services.connections[index].database, input.extracting(droppingFirst: offset)
+        )
+        if services.connections[index].firstRequest.isContinued {
+            var ahead = RequestsAhead(blank: RequestHints())
+            ahead.append(keptOf: input, of: index, &services)
+            if let (parsed, hints) = ahead.peek(after: offset > 0 ? 1 : 0) {
+                self.init(ahead.request(parsed, in: rest), hints, in: database, services)
+                return
+            }
+        }
         var frame = RequestFrame()
-        guard let (byteCount, hints) = Self.parse(input, of: index, into: &frame, services) else {
+        guard let (byteCount, hints) = Self.parse(rest, of: index, into: &frame, services) else {
             return nil
         }
-        self.init(
-            Request(bytes: input.extracting(first: byteCount), frame: frame), hints,
-            in: services.connections[index].database, services)
+        let request = Request(bytes: rest.extracting(first: byteCount), frame: frame)
+        if offset == 0, services.connections[index].partial.isEmpty {
+            services.connections[index].firstRequest.keep(request, hints)
+        }
+        if offset > 0 || !services.connections[index].firstRequest.isKept {
+            services.keepParsed(request, hints, at: offset, of: index)
+        }
+        self.init(request, hints, in: database, services)
     }
 
     @inline(always)
@@ -50,7 +63,8 @@ struct FirstRead {
         }
         if services.cluster.spreads(database) {
             guard
-                case .one(let spread) = hints.slot.map(SlotVerdict.one)
+                case .one(let spread) = (hints.path.isSimple ? hints.slot : nil).map(
+                    SlotVerdict.one)
                     ?? services.executor.table.rows[row].slot(
                         of: request, by: services.cluster.spreadRules, else: nil)
             else { return nil }
@@ -76,7 +90,7 @@ struct FirstRead {
         return row
     }
 
-    @inline(never)
+    @inline(always)
     private static func parse(
         _ input: Span<UInt8>, of index: SessionIndex, into frame: inout RequestFrame,
         _ services: borrowing LoopServices

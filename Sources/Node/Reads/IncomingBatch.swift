@@ -155,6 +155,20 @@ extension RequestsAhead<RequestHints> {
         append(services.connections[index].firstRequest)
     }
 
+    /// Appends all kept requests with which `input` begins.
+    @inline(never)
+    mutating func append(
+        keptOf input: Span<UInt8>, of index: SessionIndex, _ services: inout LoopServices
+    ) {
+        var end = 0
+        if services.connections[index].firstRequest.isKept {
+            end = services.connections[index].firstRequest.byteCount
+            guard end <= input.count else { return }
+            append(firstOf: input, of: index, &services)
+        }
+        services.appendParsed(of: index, byteCount: input.count - end, to: &self)
+    }
+
     /// The request at the start of `bytes`. Once all parsed requests are used, it parses more and prefetches their keys.
     @inline(always)
     mutating func next(

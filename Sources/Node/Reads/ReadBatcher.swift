@@ -196,11 +196,7 @@ struct ReadBatcher: ~Copyable {
         let hasRules = services.cluster.routesByRules(database)
         let parser = services.connections.parser(for: index)
         var ahead = RequestsAhead(blank: RequestHints())
-        if services.connections[index].firstRequest.isKept,
-            services.connections[index].firstRequest.byteCount <= bytes.count
-        {
-            ahead.append(firstOf: bytes, of: index, &services)
-        }
+        ahead.append(keptOf: bytes, of: index, &services)
         var (used, row, areBrief, isLocal) = (0, 0, true, true)
         reads.removeAll(keepingCapacity: true)
         while used < bytes.count, follower == nil || reads.count < Self.followerReadLimit {

@@ -43,7 +43,7 @@ enum ReadRoute {
             return
         }
         if let follower,
-            Self.stays(on: follower, input, after: first, of: index, replicas, services)
+            Self.stays(on: follower, input, after: first, of: index, replicas, &services)
         {
             self = .follower(follower)
         } else if mayBatch, Self.onlyForwards(for: index, subscribers, services) {
@@ -77,12 +77,12 @@ enum ReadRoute {
     @inline(always)
     private static func stays(
         on shard: ShardIndex, _ input: Span<UInt8>, after first: FirstRead, of index: SessionIndex,
-        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+        _ replicas: borrowing Replicas, _ services: inout LoopServices
     ) -> Bool {
         guard services.cluster.routesByRules(services.connections[index].database),
             first.byteCount < input.count
         else { return true }
-        let second = FirstRead(input.extracting(first.byteCount...), of: index, services)
+        let second = FirstRead(at: first.byteCount, of: input, of: index, &services)
         return second.flatMap { replicas.shard(of: $0.slot) } == shard
     }
 

@@ -25,6 +25,7 @@ package struct LoopServices: ~Copyable {
     /// What a client or another node has sent, while a long request in it is being executed: whoever keeps the request can
     /// share this. See ``array(of:)``.
     package var longInput: [UInt8] = []
+    var waiting = WaitingRequests()
 
     /// From a request's suspension until its shard's state is lent, within one call.
     package var suspended: SuspendedRequest?

@@ -71,6 +71,8 @@ extension CommandExecutor {
 /// The parse of the first request of a session's input, kept while it waits for the end of the turn or for a read index.
 package struct FirstRequest: Sendable {
     package private(set) var hints = RequestHints()
+    /// Whether the event loop has kept further requests of the input, or this one for its length.
+    package var isContinued = false
     package private(set) var byteCount = 0
     private(set) var argumentCount = 0
     private(set) var arguments = InlineArray<8, Argument>(
@@ -80,10 +82,10 @@ package struct FirstRequest: Sendable {
 
     package var isKept: Bool { argumentCount > 0 }
 
-    /// A request with too many arguments is not kept, and so is parsed again.
+    /// Of a request with too many arguments, only the hints are kept.
     @inline(always)
     package mutating func keep(_ request: borrowing Request, _ hints: RequestHints) {
-        (self.hints, byteCount) = (hints, request.bytes.count)
+        (self.hints, isContinued, byteCount) = (hints, false, request.bytes.count)
         argumentCount = request.count <= arguments.count ? request.count : 0
         for index in 0..<argumentCount { arguments[index] = request.arguments[index] }
     }
@@ -99,5 +101,7 @@ package struct FirstRequest: Sendable {
     /// Sets the slot by the current spread rules, or drops it before a wait in which they may change.
     package mutating func setSlot(_ slot: SlotID?) { hints.slot = slot }
 
-    package mutating func forget() { (argumentCount, hints) = (0, RequestHints()) }
+    package mutating func forget() {
+        (argumentCount, hints, isContinued) = (0, RequestHints(), false)
+    }
 }

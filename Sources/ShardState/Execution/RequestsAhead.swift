@@ -14,6 +14,8 @@ package struct RequestsAhead<Note>: ~Copyable {
     private var count = 0
     private var used = 0
 
+    package static var argumentLimit: Int { 128 }
+
     /// - Parameter blank: Any note.
     @inline(__always)
     package init(blank: Note) { items = InlineArray(repeating: (ParsedRequest(), blank)) }
@@ -88,6 +90,9 @@ package struct RequestsAhead<Note>: ~Copyable {
     @inline(__always)
     package mutating func skip(_ number: Int) { used &+= number }
 
+    /// Reverts ``next()``.
+    package mutating func putBack() { used -= 1 }
+
     @inline(__always)
     package mutating func next() -> (parsed: ParsedRequest, note: Note)? {
         guard used < count else { return nil }
@@ -115,5 +120,15 @@ extension RequestsAhead<RequestHints> {
             arguments[argumentCount &+ index] = first.arguments[index]
         }
         append(keep(first.argumentCount, byteCount: first.byteCount), first.hints)
+    }
+
+    /// Appends a request that was parsed earlier, and returns whether there was room.
+    package mutating func append(_ parsed: Span<Argument>, byteCount: Int, _ hints: RequestHints)
+        -> Bool
+    {
+        guard !isFull, argumentCount + parsed.count <= arguments.count else { return false }
+        for index in parsed.indices { arguments[argumentCount + index] = parsed[index] }
+        append(keep(parsed.count, byteCount: byteCount), hints)
+        return true
     }
 }
