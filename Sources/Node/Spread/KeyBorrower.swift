@@ -138,7 +138,12 @@ struct KeyBorrower {
     func round(of loan: UInt64) -> ShippedRound? { loans[loan]?.round }
 
     mutating func noteLogged(_ decision: TransactionDecision, as operation: UInt64) {
-        loans[decision.loan]?.round.noteLogged(decision.number, as: operation)
+        changeRound(of: decision.loan) { $0.noteLogged(decision.number, as: operation) }
+    }
+
+    /// Through the optional subscript, each change would copy all of the round's transactions.
+    private mutating func changeRound(of id: UInt64, _ body: (inout ShippedRound) -> Void) {
+        if let index = loans.index(of: id) { body(&loans[valueAt: index].round) }
     }
 
     /// The loan's `open` is in the log, so its transactions and its `close` may follow in the same entry.
@@ -502,13 +507,13 @@ struct KeyBorrower {
                 return beginReturn(of: id, now: now)
             }
             let memoryError = Self.memoryError(in: answers).map { CommandError($0) }
-            loans[id]?.round.receive(votes, memoryError: memoryError, forPart: part)
+            changeRound(of: id) { $0.receive(votes, memoryError: memoryError, forPart: part) }
             loans[id]?.callCount -= 1
         case .open(let id):
             if bytes != nil { noteOpened(id, now: now) }
             if loans[id]?.phase == .opening { endTaking(of: id, isTaken: false, now: now) }
         case .commit(let id, let slots):
-            loans[id]?.round.endCommit(of: slots, isDone: bytes != nil)
+            changeRound(of: id) { $0.endCommit(of: slots, isDone: bytes != nil) }
             endCall(of: id, dueAt: bytes == nil ? retryAt : now)
         case .lend(let id, let keys, let sentAt):
             guard loans[id]?.phase == .lending else { return }
