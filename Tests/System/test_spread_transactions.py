@@ -338,3 +338,11 @@ def test_a_transaction_of_more_keys_than_a_loan_holds_lets_others_pass(nodes, cl
         assert [deleter.reply() for _ in requests][-1] == b"*120000\r\n" + b":1\r\n" * len(names)
         sender.join()
     assert client.dbsize() == 2
+
+
+def test_one_command_may_have_more_keys_than_a_loan_holds(client):
+    values = {f"cache:many:{number}": str(number) for number in range(150_000)} | {"home": "at home", f"{A}:dead": "a family"}
+    assert client.pipeline().mset(values).incr(B).execute() == [True, 1]
+    assert client.pipeline().mget(values).get(B).execute() == [list(values.values()), "1"]
+    assert client.pipeline().delete(*values, "cache:missing").execute() == [len(values)]
+    assert client.keys() == [B]

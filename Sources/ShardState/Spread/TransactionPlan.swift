@@ -33,6 +33,22 @@ package struct TransactionPlan {
         case split(UInt32)
     }
 
+    /// A ``SplitCommand`` whose keys are first examined and then shipped, over as many slices as that takes.
+    private struct Draft {
+        let row: DispatchTable.Row
+        let splitting: Splitting
+        let arguments: [Argument]
+        let positions: [Int]
+        /// For each examined key: where it can be shipped.
+        var slots: [SlotID?] = []
+        var keptPositions: [Int] = []
+        var hasSeveralDestinations = false
+        /// A borrowed key could be a sharded stream's name, for which the home shard's share would fail.
+        var mayFail = false
+        /// See ``SplitCommand/parts``.
+        var parts: [UInt16?] = []
+    }
+
     /// How many words ``advance(through:_:)`` examines.
     private static let sliceWordCount = 32_768
     /// About the size of a large transaction's parts.
@@ -58,6 +74,8 @@ package struct TransactionPlan {
     /// For each word so far.
     private var routes: [Route] = [.stays, .stays]
     private var splits: [SplitCommand] = []
+    /// Of the next word.
+    private var draft: Draft?
     private var pages = SortedMap<SlotID, UInt16>()
     private var borrowedSlots = SortedMap<SlotID, Void>()
     /// Whether a slot was found to be borrowed in this pass, so that its earlier words may have been shipped.
@@ -72,9 +90,25 @@ package struct TransactionPlan {
         (self.rules, self.table, homeSlots) = (rules, table, home?.slots ?? ServedSlots())
         maySplit = home?.numberedDatabases[0].keyspace.shardedStreamCount ?? 0 == 0
         let pageCount = max(
-            request.count / Self.pageLimit.wordCount,
+            Self.wordCount(of: request) / Self.pageLimit.wordCount,
             request.bytes.count / Self.pageLimit.byteCount)
         pageSlotCount = SlotID.count >> min(10, Int.bitWidth - pageCount.leadingZeroBitCount)
+    }
+
+    /// A command that takes several slices counts with its arguments, which may be shipped one by one.
+    private static func wordCount(of request: borrowing Request) -> Int {
+        var count = request.count
+        guard request.bytes.count > sliceWordCount else { return count }
+        for position in TransactionRequest.queued(in: request) ?? 0..<0
+        where request[position].count > sliceWordCount
+            && TransactionRequest.Queued(request[position]) == .command
+        {
+            let header = request[position].extracting(2..<16)
+            let end = header.indices.first { header[$0] == UInt8(ascii: "\r") } ?? 0
+            let argumentCount = Int(header.extracting(first: end).decimalInteger() ?? 0)
+            if argumentCount > sliceWordCount { count += argumentCount }
+        }
+        return count
     }
 
     /// Whether an owner gets several parts.
@@ -110,6 +144,11 @@ package struct TransactionPlan {
             guard wordCount < Self.sliceWordCount else { return false }
             if routes.count == request.count { discardParts() }
             let word = request[routes.count]
+            if draft != nil {
+                wordCount += continueSplit(
+                    of: word.extracting(droppingFirst: 1), limit: Self.sliceWordCount - wordCount)
+                continue
+            }
             if routes.count < queued.lowerBound {
                 mayAbort = true
                 let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)
@@ -120,7 +159,7 @@ package struct TransactionPlan {
                 discardParts()
                 return true
             }
-            wordCount += max(1, frame.count / 2)
+            wordCount += draft == nil ? max(1, frame.count / 2) : 1
         }
         return true
     }
@@ -158,10 +197,12 @@ package struct TransactionPlan {
             return true
         }
         let positions = row.keys.indices(in: command) ?? []
-        if let splitting = row.splitting, maySplit, 2...KeyLoanRequest.keyLimit ~= positions.count,
+        if let splitting = row.splitting, maySplit, positions.count > 1,
             (command.count - 1) % row.keys.step == 0, Self.isShippable(row)
         {
-            split(command, row, splitting, keys: positions)
+            let arguments = (0..<command.count).map { command.arguments[$0] }
+            draft = Draft(
+                row: row, splitting: splitting, arguments: arguments, positions: positions)
             return true
         }
         let usesDeadLetters = row.usesDeadLetters(at: FeatureVersion.shippedCommands)
@@ -209,51 +250,80 @@ package struct TransactionPlan {
         routes.append(.shipped(part: part))
     }
 
-    private mutating func split(
-        _ command: borrowing Request, _ row: DispatchTable.Row, _ splitting: Splitting,
-        keys positions: [Int]
-    ) {
-        var families: [[[UInt8]]] = []
-        for position in positions {
-            families.append(
-                KeyFamily.members(of: command.copy(position), includingDeadLetters: false))
+    /// Continues the ``draft`` for about `limit` words, and returns how many it took.
+    private mutating func continueSplit(of bytes: Span<UInt8>, limit: Int) -> Int {
+        guard var split = draft.take() else { return 0 }
+        let arguments = split.arguments
+        let command = Request(bytes: bytes, arguments: arguments.span)
+        guard split.slots.count == split.positions.count else {
+            // Examining a key takes about a quarter of the time of shipping it.
+            let positions = split.positions.dropFirst(split.slots.count).prefix(4 * limit)
+            for position in positions { examine(command[position], at: position, for: &split) }
+            draft = split
+            return positions.count / 4
         }
-        let slots = families.map { destination(of: $0) }
-        // A borrowed key could be a sharded stream's name, for which the home shard's share would fail.
-        let mayFail = zip(slots, families).contains {
-            $0 == nil && !$1.allSatisfy { isHomeKey($0.span) }
-        }
-        guard slots.contains(where: { $0 != slots[0] }), !mayFail || !row.kind.isWrite else {
-            return add(
-                command.bytes, as: .command, keys: families.flatMap { $0 },
-                needsMemory: row.needsMemory)
-        }
-        let (wordCount, sharedStart) = (row.keys.step, (positions.last ?? 0) + row.keys.step)
-        let kept = positions.indices.filter { slots[$0] == nil }
-        var (shares, isCounted): ([UInt16?], Bool) = ([], !kept.isEmpty)
-        for index in positions.indices {
-            guard let slot = slots[index] else {
-                shares.append(nil)
-                for name in families[index] { keep(name.span) }
-                continue
+        guard split.hasSeveralDestinations, !split.mayFail || !split.row.kind.isWrite else {
+            var keys: [[UInt8]] = []
+            for position in split.positions {
+                keys += KeyFamily.members(of: command.copy(position), includingDeadLetters: false)
             }
-            let share = SplitCommand.share(
-                of: command, keys: [positions[index]], wordCount: wordCount,
-                sharedStart: sharedStart)
-            let part = ship(
-                share.span, as: exchange(&isCounted, with: true) ? .share : .command, at: slot,
-                needsMemory: row.needsMemory)
-            for name in families[index] { add(name.span, to: part) }
-            shares.append(part)
+            add(bytes, as: .command, keys: keys, needsMemory: split.row.needsMemory)
+            return keys.count
         }
-        let homeShare =
-            kept.isEmpty
-            ? []
-            : SplitCommand.share(
-                of: command, keys: kept.map { positions[$0] }, wordCount: wordCount,
-                sharedStart: sharedStart)
+        let indexes = split.positions.indices.dropFirst(split.parts.count).prefix(limit)
+        for index in indexes { split.parts.append(shipShare(index, of: command, split)) }
+        guard split.parts.count == split.positions.count else {
+            draft = split
+            return indexes.count
+        }
+        let kept = split.keptPositions
         routes.append(.split(UInt32(splits.count)))
-        splits.append(SplitCommand(splitting: splitting, parts: shares, homeShare: homeShare))
+        splits.append(
+            SplitCommand(
+                splitting: split.splitting, parts: split.parts,
+                homeShare: kept.isEmpty ? [] : Self.share(of: command, keys: kept, split)))
+        return indexes.count
+    }
+
+    private func examine(_ key: Span<UInt8>, at position: Int, for split: inout Draft) {
+        let family =
+            KeyFamily.isDeadLetters(key)
+            ? KeyFamily.members(of: [UInt8](copying: key), includingDeadLetters: false) : nil
+        let slot = if let family { destination(of: family) } else { destination(of: key) }
+        split.slots.append(slot)
+        if slot != split.slots[0] { split.hasSeveralDestinations = true }
+        guard slot == nil else { return }
+        split.keptPositions.append(position)
+        if family?.allSatisfy({ isHomeKey($0.span) }) == false || !isHomeKey(key) {
+            split.mayFail = true
+        }
+    }
+
+    /// Returns the part that gets the share of one key; `nil` if the key stays.
+    private mutating func shipShare(_ index: Int, of command: borrowing Request, _ split: Draft)
+        -> UInt16?
+    {
+        let position = split.positions[index]
+        let family = KeyFamily.members(of: command.copy(position), includingDeadLetters: false)
+        guard let slot = split.slots[index] else {
+            for name in family { keep(name.span) }
+            return nil
+        }
+        let share = Self.share(of: command, keys: [position], split)
+        // The statistics count the home shard's share, or else the first.
+        let part = ship(
+            share.span, as: index == 0 && split.keptPositions.isEmpty ? .command : .share,
+            at: slot, needsMemory: split.row.needsMemory)
+        for name in family { add(name.span, to: part) }
+        return part
+    }
+
+    private static func share(of command: borrowing Request, keys: [Int], _ split: Draft) -> [UInt8]
+    {
+        let step = split.row.keys.step
+        return SplitCommand.share(
+            of: command, keys: keys, wordCount: step,
+            sharedStart: (split.positions.last ?? 0) + step)
     }
 
     /// The one slot of the keys, if they can be shipped there.
