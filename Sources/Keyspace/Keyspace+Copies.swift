@@ -18,10 +18,10 @@ extension Keyspace {
         // That record also stands for the new key.
         let recorder = undo.take()
         defer { undo = recorder }
+        removed.add(source.hash, version: entry.version)
         willChange(entry, .removal)
         let deadline = entry.deadline
         tables[source.table].remove(entry, hash: source.hash, secret: hashSecret)
-        if recentRemovals != nil { noteRemoval(of: source.hash) }
         expiries.remove(entry)
         count(entry, by: -1)
         byteCount -= Self.accountedByteCount(entry)

@@ -1,6 +1,6 @@
 /// By which entry of the log a key was changed last: so `EXEC` finds out whether it is still as it was watched.
 extension Keyspace {
-    /// Whether a key that is present may have changed since it was looked at.
+    /// Whether a key may have changed since it was looked at, if it is as present or absent as it was then.
     ///
     /// A version says the last 32 bits of an index only. So a key that was not touched for more than 2³² entries may
     /// be taken for a changed one; a change is never missed.
@@ -9,13 +9,40 @@ extension Keyspace {
     ///   - place: Where the key is.
     ///   - index: All entries up to this one were applied when the key was looked at.
     ///   - last: No entry behind this one has changed anything yet.
-    /// - Returns: `false` only if it has certainly not changed.
+    /// - Returns: `false` only if it has certainly not changed, or if it is absent and ``hasForgottenRemovals(after:through:)``.
     package func mayHaveChanged(
         at place: borrowing Place, after index: UInt64, through last: UInt64
     ) -> Bool {
+        guard place.isPresent else {
+            guard let version = lastVersion(ofAbsent: place) else { return false }
+            return Entry.mayHaveChanged(version, after: index, through: last)
+        }
         let entry = presentEntry(place)
         return entry.hasChangedUnseen(now: place.now)
             || Entry.mayHaveChanged(entry.version, after: index, through: last)
+    }
+
+    /// Whether keys that were written after `index` have been removed without a record.
+    package func hasForgottenRemovals(after index: UInt64, through last: UInt64) -> Bool {
+        removed.trimFloor.map { Entry.mayHaveChanged($0, after: index, through: last) } ?? false
+    }
+
+    /// The latest version that an absent key is known to have had, or may have had before a flush; `nil` without one.
+    package func lastVersion(ofAbsent place: borrowing Place) -> UInt32? {
+        guard removed.isActive else { return nil }
+        return storedVersion(at: place) ?? removed.latestVersion(of: place.hash)
+    }
+
+    /// Gives an expired entry its version back, after another shard has returned it unwritten.
+    package mutating func restoreVersion(_ version: UInt32, ofAbsent place: borrowing Place) {
+        check(place)
+        if removed.isActive, !place.isPresent { place.entry?.version = version }
+    }
+
+    /// Records that an absent key was written and removed again while another shard had it.
+    package mutating func noteWrite(ofAbsent place: borrowing Place) {
+        removed.noteChange(version)
+        removed.add(place.hash, version: version)
     }
 }
 

@@ -78,8 +78,8 @@ package struct Keyspace: ~Copyable {
     var undoLog = Box<UndoLog>()
     /// Set while changes are recorded. Every mutator that a command reaches must record its inverse.
     var undo: UndoRecorder?
-    /// Set by ``markRemovals(seed:)``.
-    var recentRemovals: RecentRemovals?
+    /// A snapshot has it beside the keys.
+    package var removed = RemovedKeys(isActive: false)
     /// The stamp of the last flush that this replica has applied. It is not in snapshots, so only reads may depend on it.
     package var flushedAt = Int64.min
 
@@ -110,13 +110,14 @@ package struct Keyspace: ~Copyable {
     /// Removes every key. Their memory is freed by ``freeSome(limit:)``.
     package mutating func removeAll() {
         dropPartlyRestored()
-        let removed = FlushedKeys(
+        removed.noteFlush()
+        let flushed = FlushedKeys(
             tables: tables.takeAll(), expiries: expiries,
             counts: (keyCount, leaseCount, partitionCount, shardedStreamCount, byteCount),
             timedCount: timedCount, kept: kept, captures: captures, indexes: indexes.take())
-        if let undo { undo.value.didFlush(removed) } else { release(removed) }
+        if let undo { undo.value.didFlush(flushed) } else { release(flushed) }
         expiries.removeAll()
-        (defragmenter, recentRemovals) = (Defragmenter(), nil)
+        defragmenter = Defragmenter()
         keyCount = 0
         (leaseCount, timedCount) = (0, 0)
         kept = (0, 0)
@@ -155,6 +156,7 @@ package struct Keyspace: ~Copyable {
     @inline(__always)
     mutating func note(_ kind: KeyChanges.Kind, of entry: Entry) {
         entry.version = version
+        removed.noteChange(version)
         if changes.areHeard { tell(kind, of: entry) }
         if indexes != nil { noteForIndexes(entry) }
         if kind != .deadline, entry.isDocument { forgetOutline(of: entry) }
@@ -335,7 +337,7 @@ package struct Keyspace: ~Copyable {
 
     mutating func unlink(_ entry: Entry, table: Int, hash: UInt64) {
         if let undo { recordRemoval(of: entry, in: undo) }
-        if recentRemovals != nil { noteRemoval(of: hash) }
+        removed.add(hash, version: entry.version)
         willChange(entry, .removal)
         tables[table].remove(entry, hash: hash, secret: hashSecret)
         expiries.remove(entry)
@@ -430,7 +432,7 @@ package struct Keyspace: ~Copyable {
         }
         buryDetached()
         walk = SnapshotWalk()
-        (defragmenter, recentRemovals) = (Defragmenter(), nil)
+        defragmenter = Defragmenter()
         swap(&tables, &other.tables)
         swap(&expiries, &other.expiries)
         hashSecret = other.hashSecret

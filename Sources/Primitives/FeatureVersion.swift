@@ -173,6 +173,8 @@ package enum FeatureVersion {
     package static let periodicDatabases: UInt16 = 16
     /// The WAL keeps copies of overlapping batches at the end of a segment, where older releases would miss them.
     package static let overlappingWrites: UInt16 = 16
+    /// Shards keep the versions of removed keys, so that `WATCH` notices a key that was created and deleted again.
+    package static let removedKeys: UInt16 = 16
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

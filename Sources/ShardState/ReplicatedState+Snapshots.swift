@@ -22,9 +22,10 @@ extension ReplicatedState {
         }
         let parts = missesParts ? RequestInParts() : requestInParts
         let hasCounts = !subscriberCounts.isEmpty
+        let removed = removedKeys
         let hasMore =
             hasCounts || checksOwnership || !captureOutbox.isUnused || scriptClock.leadEnd != 0
-            || durability.epoch != 0
+            || durability.epoch != 0 || !removed.isEmpty
         if !parts.isEmpty || !scripts.isEmpty || hasMore { parts.encode(into: &bytes) }
         if !scripts.isEmpty || hasMore { scripts.encode(into: &bytes, isFollowed: hasMore) }
         if checksOwnership {
@@ -39,6 +40,10 @@ extension ReplicatedState {
         if durability.epoch != 0 {
             bytes.append(ShardHead.durabilityMark)
             durability.encode(into: &bytes)
+        }
+        if !removed.isEmpty {
+            bytes.append(ShardHead.removedKeysMark)
+            removed.encode(into: &bytes)
         }
         if !captureOutbox.isUnused {
             bytes.append(ShardHead.capturesMark)
@@ -62,13 +67,14 @@ extension ReplicatedState {
     package func stateHash() -> UInt64 {
         switch kind {
         case .metadata: metadata.stateHash()
-        case .shard: stateHash(ofSharded: keyspace.stateHash())
+        case .shard: stateHash(ofSharded: keyspace.stateHash()) ^ removedKeys.stateHash
         }
     }
 
-    /// The hash that the state would have without a key of the sharded keyspace.
+    /// The hash that the state would have without a key of the sharded keyspace, and without what its changes leave in ``RemovedKeys``.
     package func stateHash(without key: [UInt8]) -> UInt64 {
         stateHash(ofSharded: keyspace.stateHash(without: key))
+            ^ removedKeys.filter { !$0.isSharded }.stateHash
     }
 
     /// Of what belongs to a shard's state and is in no database.

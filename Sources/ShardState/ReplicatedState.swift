@@ -135,8 +135,11 @@ extension ReplicatedState {
     ///
     /// - Returns: The shard's from then on.
     package func raiseFeatureVersion(to featureVersion: UInt16) -> UInt16 {
-        self.featureVersion = max(self.featureVersion, featureVersion)
-        return self.featureVersion
+        guard featureVersion > self.featureVersion else { return self.featureVersion }
+        let hadRemovedKeys = self.featureVersion >= FeatureVersion.removedKeys
+        self.featureVersion = featureVersion
+        if !hadRemovedKeys { setRemovedKeys(RemovedKeysByDatabase()) }
+        return featureVersion
     }
 
     /// What a release must know to go on from the present state.
@@ -178,6 +181,7 @@ extension ReplicatedState {
         var nothing = Keyspace(hashSecret: 0)
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
+        setRemovedKeys(RemovedKeysByDatabase())
     }
 
     // MARK: Derived fields

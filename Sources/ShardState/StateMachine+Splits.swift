@@ -10,6 +10,8 @@ package struct Heir {
     /// Set until the child has its spread keys of database 0.
     package var spreadKeys: WholeSplit?
     var partitions = PartitionSplit()
+    /// The parent's, from before it gave any database away.
+    var removedKeys = RemovedKeysByDatabase()
 }
 
 /// Dividing a shard's state (docs/decisions/0053).
@@ -21,7 +23,7 @@ extension StateMachine {
         child.compactLimits = compactLimits
         child.makeReady(hashSecret: hashSecret, slots: upper)
         slots = lower
-        let partitions = PartitionSplit(of: self)
+        let (partitions, removed) = (PartitionSplit(of: self), removedKeys)
         for number in numberedDatabases.indices
         where DatabaseID.whole(number).slot.map(upper.serves) == true {
             swap(&numberedDatabases[number].keyspace, &child.numberedDatabases[number].keyspace)
@@ -30,6 +32,7 @@ extension StateMachine {
         local?.memory.databases.removeAll()
         heir = Heir(machine: child, cursor: keyspace.beginSplit(at: slot, into: &child.keyspace))
         heir?.partitions = partitions
+        heir?.removedKeys = removed
         if spreadRules.isActive || !ledger.isEmpty { heir?.spreadKeys = WholeSplit() }
         (child.spreadRules, child.ledger) = (spreadRules, ledger.split(off: upper))
         if fault == .childMissesLedger { child.ledger = child.ledger.withoutLoans }
@@ -63,7 +66,7 @@ extension StateMachine {
 
     /// Makes the heir the state of `child`, which has none.
     package func endSplit(into child: StateMachine) {
-        guard let heir = heir.take()?.machine else { return }
+        guard let removed = heir?.removedKeys, let heir = heir.take()?.machine else { return }
         swap(&child.keyspace, &heir.keyspace)
         for (own, given) in zip(child.numberedDatabases, heir.numberedDatabases) {
             swap(&own.keyspace, &given.keyspace)
@@ -77,6 +80,7 @@ extension StateMachine {
         )
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.durability = durability
+        for half in [self, child] { half.setRemovedKeys(removed.inherited(by: half.slots)) }
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
         child.noteHiddenKeys()

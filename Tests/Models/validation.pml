@@ -7,12 +7,13 @@
 #define ABSENT 0
 #define BIT(n) (1 << (n))
 
-byte stored[2], version[2], removals[2], ghost[2];
+byte stored[2], ghost[2];
+byte version[2]; /* of the last write that left a value; a removal keeps it, as RemovedKeys does */
 byte frozen;     /* bit set of keys */
 bool isDecided;
 byte writeCount;
 
-byte seen[2], seenVersion[2], seenRemovals[2];
+byte seen[2], seenVersion[2];
 byte peeked, validated; /* bit sets of keys */
 short states;           /* bit set of the committed states since the reader began */
 
@@ -26,19 +27,18 @@ inline freeze(k) { frozen = frozen | BIT(k) }
 inline decide(first, second) { isDecided = true; writeCount++; ghost[0] = first; ghost[1] = second }
 
 inline release(k) {
-    WHEN(stored[k] != ABSENT && ghost[k] == ABSENT, removals[k]++);
     stored[k] = ghost[k];
-    version[k] = writeCount;
+    WHEN(stored[k] != ABSENT, version[k] = writeCount);
     frozen = frozen & ~BIT(k);
     isDecided = frozen != 0
 }
 
-inline peek(k) { peeked = peeked | BIT(k); seen[k] = stored[k]; seenVersion[k] = version[k]; seenRemovals[k] = removals[k] }
+inline peek(k) { peeked = peeked | BIT(k); seen[k] = stored[k]; seenVersion[k] = version[k] }
 
 #ifdef BUG_ABSENCE_UNCHECKED
 #define stayedAbsent(k) (seen[k] == ABSENT)
 #else
-#define stayedAbsent(k) (removals[k] == seenRemovals[k])
+#define stayedAbsent(k) (seen[k] == ABSENT && version[k] == seenVersion[k])
 #endif
 #define isUnchanged(k) (stored[k] == ABSENT -> stayedAbsent(k) : version[k] == seenVersion[k])
 #ifdef BUG_VALIDATION_OVERLAPS_PEEK

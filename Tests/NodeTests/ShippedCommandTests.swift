@@ -4,6 +4,7 @@ import Expectations
 import Keyspace
 import NodeProtocol
 import Primitives
+import RESP
 import Testing
 import Topology
 
@@ -129,23 +130,55 @@ struct ShippedCommandTests {
         expect(owner.numberedDatabases[0].keyspace.keyCount, equals: 1)
     }
 
-    @Test func aKeyThatCameAndWentIsNotTakenForAbsent() {
-        var keyspace = Keyspace(hashSecret: 1, isWhole: true)
-        let (name, other) = (Array("key".utf8), Array("other".utf8))
-        let mark = keyspace.markRemovals(seed: .max - 1)
-        func mayHaveExisted(_ key: [UInt8]) -> Bool {
-            keyspace.mayHaveBeenRemoved(keyspace.locate(key.span, now: 0), since: mark)
+    @Test func aLoanOfAnExpiredKeyIsNoWrite() throws {
+        let owner = try machine(on: 1, group: 2).numberedDatabases[0]
+        _ = run(["SET", key, "1", "PX", "100"])
+        let name = Array(key.utf8)
+        for node in 0..<3 {
+            let database = try machine(on: node, group: 2).numberedDatabases[0]
+            database.keyspace.suspendExpiry(of: name.span)
         }
-        func createAndRemove() {
-            var place = keyspace.locate(name.span, now: 0)
-            keyspace.setString(name.span, of: name.span, at: &place, deadline: Keyspace.noDeadline)
-            keyspace.remove(&place)
+        rig.advance(milliseconds: 200)
+        try require(owner.keyspace.keyCount == 1)
+        expect(run(["WATCH", key]), equals: "+OK\r\n")
+        let other = rig.connect(0, .plain)
+        _ = rig.run([["EVAL", "return redis.call('GET', KEYS[1])", "2", key, "home"]], on: other)
+        rig.advance(milliseconds: 500)
+        expect(run(["MULTI"], ["INCR", key], ["EXEC"]), equals: "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+    }
+
+    @Test(
+        "a read-only transaction's second round notices every change of a key",
+        arguments: [
+            ([], [], true), (["SET"], [], true), (["SET", "DEL"], [], true),
+            ([], ["SET"], false), (["SET"], ["SET"], false), (["SET"], ["DEL"], false),
+            ([], ["SET", "DEL"], false),
+        ] as [([String], [String], Bool)])
+    func validation(before: [String], between: [String], isValid: Bool) throws {
+        func write(_ names: [String]) { for name in names { _ = run([name, key, key]) } }
+        func execute(_ step: KeyLoanRequest) throws -> [UInt8]? {
+            let (owner, words) = (try machine(on: 1, group: 2), step.words())
+            let index = try require(rig.inspect(1, group: 2)).appliedIndex
+            var context = ExecutionContext(
+                now: .max / 2, index: index.rawValue, database: SpreadRules.database)
+            var bytes: [UInt8] = []
+            var frame = RequestFrame()
+            var reply = ReplyWriter()
+            bytes.append(request: words)
+            _ = try RequestParser().parse(bytes.span, into: &frame)
+            let isDone = rig.withReplica(on: 1, group: 2) { core, _ in
+                (try? PartExecution(on: owner).run(
+                    step.step, Request(bytes: bytes.span, frame: frame), &context,
+                    &core.services.executor, into: &reply)) != nil
+            }
+            return isDone == true
+                ? Array(reply.bytes.drop { $0 != UInt8(ascii: "\n") }.dropFirst().dropLast(2)) : nil
         }
-        expect(!mayHaveExisted(name))
-        createAndRemove()
-        expect(mayHaveExisted(name))
-        expect(!mayHaveExisted(other))
-        for _ in 0..<1024 { createAndRemove() }
-        expect(mayHaveExisted(other), "once the record has overflowed")
+        let names = [Array(key.utf8)]
+        write(before)
+        let votes = try PartVotes(
+            decoding: try require(try execute(KeyLoanRequest(.peek, names: names))))
+        write(between)
+        expect(try execute(votes.validation(of: names)) != nil, equals: isValid)
     }
 }

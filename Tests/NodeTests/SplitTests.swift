@@ -83,6 +83,19 @@ import Topology
     }
 
     @Test(
+        "the same holds for a missing key that is created and deleted again", arguments: 0...2)
+    func watchMissing(change: Int) throws {
+        let rig = try Self.rig()
+        let (client, other) = (rig.connect(0), rig.connect(0))
+        let visit = [["SET", "{c}", "1"], ["DEL", "{c}"]]
+        _ = rig.run(visit + [["WATCH", "{c}"], ["MULTI"], ["INCR", "{c}"]], on: client)
+        if change == 1 { _ = rig.run(visit, on: other) }
+        Self.split(rig)
+        if change == 2 { _ = rig.run(visit, on: other) }
+        expect(rig.run([["EXEC"]], on: client), equals: (change == 0 ? "*1\r\n:1\r\n" : "*-1\r\n"))
+    }
+
+    @Test(
         "a lock stays held and a limit used up, and who waits gets a greater token",
         arguments: [1, 2])
     func tools(loops: Int) throws {

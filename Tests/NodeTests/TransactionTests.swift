@@ -257,6 +257,37 @@ import Testing
 
     // MARK: Several nodes
 
+    @Test(
+        "from feature version 16, a missing key that is created and deleted again has changed",
+        arguments: [FeatureVersion.removedKeys - 1, FeatureVersion.removedKeys], [false, true])
+    func createdAndDeleted(featureVersion: UInt16, isWatched: Bool) throws {
+        let rig = try ClusterRig { $1.limits.snapshotLogByteCount = 4096 }
+        rig.link(featureVersion: featureVersion)
+        let (client, other) = (rig.connect(2, .plain), rig.connect(2, .plain))
+        _ = rig.run([["SET", "k", "1"], ["DEL", "k"]], on: other)
+        expect(rig.run([["WATCH", "k"]], on: client), equals: "+OK\r\n")
+        let key = isWatched ? "k" : "other"
+        _ = rig.run([["SET", key, "1"], ["DEL", key]], on: other)
+        // The next leader knows of it only from a snapshot.
+        for _ in 0..<20 {
+            _ = rig.run([["SET", "filler", String(repeating: "x", count: 1000)]], on: other)
+            rig.advance(milliseconds: 100)
+        }
+        try require(rig.changeSnapshots(on: 1) { _ in })
+        rig.crash(1)
+        try rig.start(1)
+        rig.link(featureVersion: featureVersion)
+        rig.advance(milliseconds: 500)
+        for group: UInt32 in [1, 2] { rig.lead(1, group: group) }
+        let aborts = isWatched && featureVersion >= FeatureVersion.removedKeys
+        let reply = rig.run([["MULTI"], ["INCR", "n"], ["EXEC"]], on: client)
+        rig.advance(milliseconds: 500)
+        expect(
+            reply + rig.take(client),
+            equals: "+OK\r\n\(queued)" + (aborts ? "*-1\r\n" : "*1\r\n:1\r\n"))
+        expect(rig.stateHash(1), equals: rig.stateHash(0))
+    }
+
     @Test("a watched key is compared exactly after its shard has changed its leader")
     func failover() throws {
         let rig = try ClusterRig()

@@ -30,10 +30,19 @@ import Topology
             guard let index = core.services.connections.session(client.id) else { return nil }
             let input = core.services.connections[index].input
             let offsets = input.indices.filter { input[$0...].starts(with: start.utf8) }
-            for offset in offsets { core.services.connections[index].input[offset + 1] = 0 }
+            for offset in offsets {
+                core.services.connections[index].input[offset + 1] = UInt8(ascii: "x")
+            }
             return offsets.count
         }
         return try require(count ?? nil)
+    }
+
+    /// A client of node 1, whose first read has probed the leader.
+    private func clientOfFollower(key: String) -> ClusterRig.Client {
+        let client = rig.connect(1, .plain)
+        expect(rig.run([["GET", key]], on: client), equals: "$-1\r\n")
+        return client
     }
 
     private func replies(to client: ClusterRig.Client) -> String {
@@ -57,7 +66,7 @@ import Topology
 
     @Test(arguments: [2, 40])
     func aLongReadOnAFollower(fieldCount: Int) throws {
-        let client = rig.connect(1, .plain)
+        let client = clientOfFollower(key: "hash")
         let fields = (0..<fieldCount).map { String(repeating: "\($0)", count: 300) }
         rig.receive([["HMGET", "hash"] + fields], on: client)
         expect(try garble("*\(fieldCount + 2)\r\n", of: client), equals: 1)
@@ -69,7 +78,7 @@ import Topology
 
     @Test func theReadsThatDecideTheRouteOfSpreadKeys() throws {
         setRules("2 0 =cache:")
-        let client = rig.connect(1, .plain)
+        let client = clientOfFollower(key: "cache:{a}")
         rig.receive([["GET", "cache:{a}1"], ["GET", "cache:{a}2"]], on: client)
         expect(try garble("*2\r\n", of: client), equals: 2)
         expect(replies(to: client), equals: "$-1\r\n$-1\r\n")
@@ -84,6 +93,8 @@ import Topology
         expect(rig.run([["SET", "k", "1"], echo], on: client), equals: "")
         expect(try garble("*2\r\n$4\r\nECHO", of: client), equals: 1)
         setRules("2 0 =cache:")
-        expect(replies(to: client).hasPrefix("+OK\r\n-ERR Protocol error"))
+        rig.advance(milliseconds: 1000)
+        expect(
+            replies(to: client), equals: "+OK\r\n-ERR Protocol error: invalid multibulk length\r\n")
     }
 }

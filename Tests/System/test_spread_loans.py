@@ -196,6 +196,21 @@ def test_watch_outlasts_a_move_and_still_sees_writes(nodes, client, written):
             assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*-" if written else b"*1"}
 
 
+def test_a_move_aborts_no_watcher_of_a_key_that_stays_missing(nodes, client):
+    names = [f"new:{number}" for number in range(8)]
+    for change in ("--add", "--remove") * 2:
+        client.mset(dict.fromkeys(names, 1))
+        client.delete(*names)
+        with contextlib.ExitStack() as stack:
+            watchers = []
+            for name, other in itertools.product(names, ("home", A)):
+                watchers.append(stack.enter_context(raw(nodes, len(watchers) % 3 + 1)))
+                for words in (("WATCH", name), ("MULTI",), ("INCR", other)):
+                    watchers[-1].run(*words)
+            spread(nodes, change, "new:")
+            assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*1"}
+
+
 def test_a_move_aborts_no_transaction_of_a_key_with_one_writer(nodes, client):
     client.mset({f"new:{number}": 0 for number in range(3000)})
 

@@ -174,6 +174,40 @@ def test_watched_dead_letters_are_frozen_with_their_stream(nodes, client):
         assert has_committed or not reply.startswith(b"*2"), "the transaction committed after its watched key had changed"
 
 
+# How another client creates and deletes the key: at its owner, by shipped commands, and within one loan.
+VISITS = {
+    "alone": lambda client, key: (client.set(key, 1), client.delete(key)),
+    "expiring": lambda client, key: (client.set(key, 1, px=1), wait_until(lambda: not client.exists(key), 30, "the key expires")),
+    "shipped": lambda client, key: run(client, ("SET", key, 1), ("INCR", C), ("DEL", key)),
+    "borrowed": lambda client, key: client.eval("redis.call('SET', KEYS[1], 1) return redis.call('DEL', KEYS[1])", 2, key, C),
+}
+# Where the watched key is compared: at its owner alone, in a prepare, in a peek, and on the home shard.
+WATCHING_TRANSACTIONS = [[("INCR", f"cache:{{{A}}}")], [("INCR", B)], [("GET", B)], [("EVAL", "return redis.call('INCR', KEYS[1])", 1, B)]]
+
+
+@pytest.mark.parametrize("key", [A, "home"])
+@pytest.mark.parametrize("visit", VISITS)
+def test_watch_notices_a_missing_key_that_is_created_and_deleted_again(nodes, client, key, visit):
+    for commands, visited in itertools.product(WATCHING_TRANSACTIONS, (key, f"cache:{{{A}}}:other")):
+        VISITS[visit](client, key)
+        with raw(nodes, 2) as watcher:
+            watcher.run("WATCH", key)
+            VISITS[visit](client, visited)
+            # A loan alone changes nothing.
+            client.eval("return redis.call('GET', KEYS[1])", 2, key, C)
+            for words in [("MULTI",), *commands]:
+                watcher.run(*words)
+            assert watcher.run("EXEC")[:2] == (b"*-" if visited == key else b"*1"), commands
+
+
+def test_a_burst_of_other_keys_aborts_no_watcher(client):
+    with client.pipeline() as pipeline:
+        pipeline.watch("job")
+        client.eval("for i = 1, 70000 do redis.call('SET', 'brief' .. i, 1) redis.call('DEL', 'brief' .. i) end", 0)
+        pipeline.multi()
+        assert pipeline.set("job", 1).execute() == [True]
+
+
 def test_a_refusal_names_every_rule_that_causes_it(nodes, client):
     spread(nodes, "--add", "cache:jobs:", "--add", "page:")
     try:

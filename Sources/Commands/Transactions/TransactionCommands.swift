@@ -30,9 +30,8 @@ package enum TransactionCommands {
             since: "2.2.0", group: .transactions, complexity: "O(1) for each key.", flags: flags,
             keys: "RO",
             differs: """
-                Watched keys must be in one database and, on the cluster port, in one slot. A key \
-                that is created and deleted again between `WATCH` and `EXEC` counts as unchanged. \
-                Rarely, `EXEC` aborts because a key was modified just before `WATCH`.
+                Watched keys must be in one database and, on the cluster port, in one slot. \
+                Rarely, `EXEC` aborts although no watched key has changed.
                 """,
             does: .server(.brief), body: .session(.watch)),
         Command(

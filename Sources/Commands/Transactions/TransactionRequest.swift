@@ -12,7 +12,7 @@ import RESP
 /// exec-read, exec-write, exec-growing
 ///                         UInt16 slot, UInt32 count of watched keys, whose highest bit allows shipping; then a
 ///                           `TransactionDecision` or nothing
-///                         · each watched key behind UInt64 index, UInt8 0 if it was absent, else 1 or 2 (`SpreadWatch`)
+///                         · each watched key behind UInt64 index, UInt8 0 if it was absent, else 1 (`SpreadWatch` has more)
 ///                         · each queued command behind a 1, or its reply behind a 2; behind a 3 one that must not
 ///                           fail; the first may be a `ONCE` behind a 4 if the client speaks RESP2, else behind a 5;
 ///                           behind a 6, from feature version 10 on, UInt64 hash and reply of a command that the ACL has denied
@@ -121,10 +121,9 @@ package enum TransactionRequest {
             let wasPresent = word[8] == 1
             // Of the entry behind the last one some commands may be applied already.
             if place.isPresent != wasPresent
-                || wasPresent
-                    && keyspace.mayHaveChanged(
-                        at: place, after: number(in: word, at: 0, as: UInt64.self),
-                        through: context.index + 1)
+                || keyspace.mayHaveChanged(
+                    at: place, after: number(in: word, at: 0, as: UInt64.self),
+                    through: context.index + 1)
             {
                 reply.nullArray()
                 return true

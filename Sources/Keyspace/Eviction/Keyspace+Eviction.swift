@@ -101,7 +101,17 @@ extension Keyspace {
         _ print: KeyPrint, within scope: EvictionScope, now: Int64, index: UInt64
     ) -> Int {
         var count = 0
-        while let entry = find(print, where: { scope.includes($0, now: now, last: index) }) {
+        while var entry = find(print, where: { scope.includes($0, now: now, last: index) }) {
+            // Tables differ between replicas, and the order of removals must not.
+            while let earlier = find(
+                print,
+                where: {
+                    !$0.isSame(as: entry) && scope.includes($0, now: now, last: index)
+                        && $0.hash(secret: hashSecret) < entry.hash(secret: hashSecret)
+                })
+            {
+                entry = earlier
+            }
             note(.keyEvicted, dueOf: entry)
             unlink(entry, table: print.table, hash: entry.hash(secret: hashSecret))
             generation += 1

@@ -127,8 +127,8 @@ extension Keyspace {
         let entry = presentEntry(place)
         if entry.isCompactHash { return removeCompactField(name, of: entry, at: &place) }
         guard let field = find(name, of: entry, now: place.now) else { return false }
-        // Recorded as for a compact hash, so that both are charged the same.
-        if undo != nil, entry.fields.count == 1 { return remove(&place) }
+        // As for a compact hash, so that both leave the same undo records and the same last version.
+        if entry.fields.count == 1 { return remove(&place) }
         let log = recorder(for: entry)
         willChange(entry)
         let before = entry.fields.accountedByteCount
@@ -138,13 +138,7 @@ extension Keyspace {
             entry.fields.remove(field, secret: hashSecret, era: era)
         }
         byteCount += entry.fields.accountedByteCount - before
-        if entry.fields.count == 0 {
-            generation += 1
-            place.generation = generation
-            remove(&place)
-        } else {
-            didChangeFields(of: entry, at: &place)
-        }
+        didChangeFields(of: entry, at: &place)
         return true
     }
 

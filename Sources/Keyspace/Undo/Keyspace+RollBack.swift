@@ -20,6 +20,7 @@ extension Keyspace {
             log.value.removeLast()
         }
         log.value.reset()
+        removed.rollBack()
         changes.areHeard = areHeard
         generation += 1
     }

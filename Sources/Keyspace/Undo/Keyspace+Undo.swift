@@ -8,6 +8,7 @@ extension Keyspace {
         precondition(undo == nil, "undo recordings are nested")
         if undoLog.isEmpty { undoLog = Box(UndoLog()) }
         undo = undoLog.reference
+        removed.beginUndo()
     }
 
     /// About how much extra memory the recording holds. It never decreases, and is equal on all replicas.
@@ -18,6 +19,7 @@ extension Keyspace {
     /// Keeps the changes since ``beginUndo()``, and releases what they removed.
     package mutating func commitUndo() {
         let log = endRecording()
+        removed.commitUndo()
         if log.value.retainsMemory { releaseRetained(log) }
         log.value.reset()
     }

@@ -23,7 +23,7 @@ import Topology
 /// From feature version 15 on, a byte 2, the text of the ``SpreadRules`` and the ``KeyLedger`` may precede the counts, which begin with a 1,
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
 /// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two, then a byte 6 and the
-/// ``ShardDurability``, and ``StagedValues`` have blocks.
+/// ``ShardDurability``, then a byte 7 and the ``RemovedKeysByDatabase``, and ``StagedValues`` have blocks.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The metadata has one block, with its state. Term, membership
 /// and clock are in the WAL's record of the snapshot, and are sent with each chunk of it.
@@ -43,6 +43,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var lastToken: UInt64 = 0
     fileprivate var scriptClock = ScriptClock()
     fileprivate var durability = ShardDurability()
+    fileprivate var removedKeys = RemovedKeysByDatabase()
     fileprivate var outbox = MessageOutbox()
     fileprivate var relayMarks = RelayMarks()
     fileprivate var requestInParts = RequestInParts()
@@ -59,6 +60,7 @@ package struct ShardHead: ~Copyable {
     static let clockLeadMark: UInt8 = 4
     static let shippedCommandsMark: UInt8 = 5
     static let durabilityMark: UInt8 = 6
+    static let removedKeysMark: UInt8 = 7
 
     package static func scripts(
         in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16
@@ -83,31 +85,36 @@ package struct ShardHead: ~Copyable {
         }
         if !reader.isAtEnd { requestInParts = try RequestInParts(reading: &reader) }
         if !reader.isAtEnd { scripts = try ScriptStore(reading: &reader) }
-        var rest = reader
-        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.spreadRulesMark {
-            guard let rules = SpreadRules(text: try rest.readText("spread rules")) else {
+        if reader.skip(mark: Self.spreadRulesMark) {
+            guard let rules = SpreadRules(text: try reader.readText("spread rules")) else {
                 throw DecodingFailure(what: "spread rules", offset: reader.offset)
             }
-            (spreadRules, reader) = (rules, rest)
-            ledger = try KeyLedger(reading: &reader)
+            (spreadRules, ledger) = (rules, try KeyLedger(reading: &reader))
         }
-        rest = reader
-        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.clockLeadMark {
-            let leadEnd = try rest.read(Int64.self, "lead of the script clock")
+        if reader.skip(mark: Self.clockLeadMark) {
+            let leadEnd = try reader.read(Int64.self, "lead of the script clock")
             scriptClock = ScriptClock(lastLogged: scriptClock.lastLogged, leadEnd: leadEnd)
-            reader = rest
         }
-        rest = reader
-        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.durabilityMark {
-            reader = rest
+        if reader.skip(mark: Self.durabilityMark) {
             durability = try ShardDurability(reading: &reader)
         }
-        rest = reader
-        if !rest.isAtEnd, try rest.read(UInt8.self, "mark") == Self.capturesMark {
-            reader = rest
+        if reader.skip(mark: Self.removedKeysMark) {
+            removedKeys = try RemovedKeysByDatabase(reading: &reader)
+        }
+        if reader.skip(mark: Self.capturesMark) {
             captureOutbox = try CaptureOutbox(readingHead: &reader)
         }
         if !reader.isAtEnd { try subscriberCounts.update(reading: &reader) }
+    }
+}
+
+extension ByteReader {
+    /// Reads the next byte if it is `mark`, which begins an optional part of a ``ShardHead``.
+    mutating func skip(mark: UInt8) -> Bool {
+        var rest = self
+        guard !isAtEnd, (try? rest.read(UInt8.self, "mark")) == mark else { return false }
+        self = rest
+        return true
     }
 }
 
@@ -291,6 +298,7 @@ package final class SnapshotFileReader {
                     database.empty(hashSecret: state.hashSecret)
                 }
             }
+            machine.setRemovedKeys(state.head.removedKeys)
             if machine.kind == .shard { machine.noteHiddenKeys() }
         }
     }

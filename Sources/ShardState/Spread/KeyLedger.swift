@@ -251,10 +251,7 @@ package struct KeyLedger {
             borrowed.insert(key.span, record)
         }
         arrivals = try KeyArrivals(reading: &reader)
-        var rest = reader
-        guard !rest.isAtEnd, try rest.read(UInt8.self, "mark") == ShardHead.shippedCommandsMark
-        else { return }
-        reader = rest
+        guard reader.skip(mark: ShardHead.shippedCommandsMark) else { return }
         prepared = try PreparedParts(reading: &reader)
         decisions = try LoanDecisions(reading: &reader)
     }

@@ -86,7 +86,13 @@ struct KeyLoanExecution {
             let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
             database.keyspace.version = version
             let now = context.now
+            let former = database.keyspace.storedVersion(at: locate(key, now: now))
             machine.excuseGarbage { store(item, staged, as: key, sentAt: parcel.time, now: now) }
+            if item.wasWritten, item.value.isEmpty {
+                database.keyspace.noteWrite(ofAbsent: locate(key, now: now))
+            } else if !item.wasWritten, let former {
+                database.keyspace.restoreVersion(former, ofAbsent: locate(key, now: now))
+            }
             changed.append((key, .stale))
             if let origin = item.origin {
                 arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: origin))
@@ -194,7 +200,8 @@ struct KeyLoanExecution {
             // An expiry that a request has seen here must hold on the owner's clock too.
             let isUnchanged =
                 record.source == .owner
-                ? version == record.version && !place.hasEnded : version == nil
+                ? version == record.version && !place.hasEnded
+                : version == nil && !machine.wasWrittenInLoan(absent: place, record, last: index)
             machine.ledger.close(key.span, as: stays ? .stays : isUnchanged ? .unchanged : .changed)
             database.keyspace.suspendExpiry(of: key.span)
             machine.measureCopy(of: key)
@@ -237,6 +244,7 @@ struct KeyLoanExecution {
             throw .loanRefusal("has not closed the loan")
         }
         if loan.names.isEmpty { machine.ledger.decisions.forget(loan.id) }
+        database.keyspace.version = UInt32(truncatingIfNeeded: index)
         for key in keys {
             if machine.ledger.record(of: key.span)?.state == .stays {
                 database.keyspace.resumeExpiry(of: key.span)
@@ -322,10 +330,19 @@ struct KeyLoanExecution {
         context.report.work += byteCount
         machine.announcePosition()
         for position in sent {
-            let place = locate(loan.names[position], now: context.now)
-            guard let version = database.keyspace.storedVersion(at: place) else { continue }
+            let key = loan.names[position]
+            let place = locate(key, now: context.now)
+            if let record = machine.ledger.record(of: key.span) {
+                parcel.items[position].wasWritten =
+                    place.isPresent || machine.wasWrittenInLoan(absent: place, record, last: index)
+            }
+            guard let version = database.keyspace.storedVersion(at: place) else {
+                parcel.items[position].version =
+                    database.keyspace.lastVersion(ofAbsent: place) ?? 0
+                continue
+            }
             parcel.items[position].version = version
-            parcel.items[position].origin = origin(of: loan.names[position], version: version)
+            parcel.items[position].origin = origin(of: key, version: version)
             parcel.items[position].value =
                 parcel.items[position].isSliced
                 ? database.keyspace.encodeTransferHeader(at: place)

@@ -31,7 +31,7 @@ package struct KeyLoanRequest {
 
     package let step: KeyLoanStep
     /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,
-    /// and for `validate` the ``PartVotes/removalMark``.
+    /// and for `validate` the ``PartVotes/storedCount``.
     package var id: UInt64
     /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read` and `slice`: ``ReadTerms``.
     /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.

@@ -5,6 +5,7 @@ package struct KeyParcel {
     package struct Item {
         /// Whether the receiver keeps what it has.
         var isUnchanged = false
+        /// Of an absent key: the latest that it may have had.
         var version: UInt32 = 0
         /// Milliseconds that the receiver adds to deadlines.
         package var shift: Int64 = 0
@@ -14,6 +15,8 @@ package struct KeyParcel {
         package var isSliced = false
         /// Whether clients are blocked on the key at its owner.
         var hasBlockedClients = false
+        /// From the home shard: `false` if the key has only expired or been removed there.
+        var wasWritten = false
         /// The value's version on the home shard, if it is moving away from there or recently has.
         var origin: ForeignVersion?
     }
@@ -61,7 +64,7 @@ package struct KeyParcel {
                     version: try reader.read(UInt32.self, "version"),
                     shift: try reader.read(Int64.self, "shift"),
                     value: try reader.readSized("value"), isSliced: flags & 16 != 0,
-                    hasBlockedClients: flags & 2 != 0,
+                    hasBlockedClients: flags & 2 != 0, wasWritten: flags & 32 != 0,
                     origin: flags & 4 == 0 ? nil : try ForeignVersion(reading: &reader)))
         }
     }
@@ -81,6 +84,7 @@ package struct KeyParcel {
             var flags: UInt8 = (item.isUnchanged ? 1 : 0) | (item.hasBlockedClients ? 2 : 0)
             if isFrozenInNextEntry { flags |= 8 }
             if item.isSliced { flags |= 16 }
+            if item.wasWritten { flags |= 32 }
             bytes.append(item.origin == nil ? flags : flags | 4)
             bytes.append(littleEndian: item.version)
             bytes.append(littleEndian: item.shift)

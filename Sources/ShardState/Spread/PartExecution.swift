@@ -64,9 +64,13 @@ struct PartExecution {
             let flushedAt = max(database.keyspace.flushedAt, database.keyspace.snapshotTime)
             let holdEnd = flushedAt + Int64(KeyLoanRequest.flushHoldMilliseconds)
             guard context.present >= holdEnd else { throw .loanRefusal("has just been flushed") }
+            guard machine.featureVersion >= FeatureVersion.removedKeys else {
+                throw .loanRefusal("has an older feature version")
+            }
+            let storedCount = storedCount(ofKeysIn: request)
             var votes = try vote(
                 on: transactions, in: payload, mayWrite: false, &context, &executor)
-            votes.removalMark = database.keyspace.markRemovals(seed: context.seed)
+            votes.storedCount = storedCount
             return reply.bulk(votes.encoded)
         }
         guard !machine.isHome, machine.ledger.mayPrepare(loan.id) else {
@@ -208,6 +212,16 @@ struct PartExecution {
         return false
     }
 
+    private func storedCount(ofKeysIn request: borrowing Request) -> UInt64 {
+        var count: UInt64 = 0
+        _ = KeyLoanRequest.allNames(in: request) { key in
+            let place = database.keyspace.locate(key, now: .min)
+            if database.keyspace.storedVersion(at: place) != nil { count += 1 }
+            return true
+        }
+        return count
+    }
+
     /// Fails unless the keys are as a `peek` has found them. Under the same rules, none can have been on another shard meanwhile.
     private func validate(
         _ loan: KeyLoanRequest, _ request: borrowing Request, _ context: inout ExecutionContext
@@ -218,15 +232,19 @@ struct PartExecution {
         guard machine.spreadRules.version == loan.rulesVersion else {
             throw .loanRefusal("has other rules")
         }
+        let hasForgotten = database.keyspace.hasForgottenRemovals(
+            after: loan.number, through: context.index + 1)
+        var storedCount: UInt64 = 0
         let isUnchanged = KeyLoanRequest.allNames(in: request) { key in
             let place = context.inspect(key, in: database.keyspace)
-            guard let version = database.keyspace.storedVersion(at: place) else {
-                return !database.keyspace.mayHaveBeenRemoved(place, since: loan.id)
-            }
-            return !database.keyspace.hasChangedUnseen(at: place)
-                && !Keyspace.mayHaveChanged(version, after: loan.number, through: context.index + 1)
+            if database.keyspace.storedVersion(at: place) != nil { storedCount += 1 }
+            return (place.isPresent || !hasForgotten)
+                && !database.keyspace.hasChangedUnseen(at: place)
+                && !database.keyspace.mayHaveChanged(
+                    at: place, after: loan.number, through: context.index + 1)
         }
-        guard isUnchanged || machine.fault == .readNotValidated else {
+        // No key was written, so an equal count proves that none was removed.
+        guard isUnchanged && storedCount == loan.id || machine.fault == .readNotValidated else {
             throw .loanRefusal("has changed a key")
         }
     }

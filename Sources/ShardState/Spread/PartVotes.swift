@@ -8,8 +8,8 @@ package struct PartVotes {
     /// For `prepare`, its entry. For `peek`, the last entry that was applied in full.
     package internal(set) var index: UInt64 = 0
     var rulesVersion: UInt64 = 0
-    /// Of `peek`; see ``Keyspace/markRemovals(seed:)``.
-    var removalMark: UInt64 = 0
+    /// Of `peek`: how many of the keys have an entry.
+    var storedCount: UInt64 = 0
     /// Whether the commands allocate or return too much. The home shard must then borrow the keys, and apply its usual limits.
     package internal(set) var isTooLarge = false
     /// For each transaction: its commands' replies, each behind its size; `nil` if a watched key has changed.
@@ -21,7 +21,7 @@ package struct PartVotes {
         var reader = ByteReader(bytes)
         index = try reader.read(UInt64.self, "index")
         rulesVersion = try reader.read(UInt64.self, "version of the rules")
-        removalMark = try reader.read(UInt64.self, "mark")
+        storedCount = try reader.read(UInt64.self, "count of stored keys")
         isTooLarge = try reader.read(UInt8.self, "flag") == 1
         while !reader.isAtEnd {
             let hasReplies = try reader.read(UInt8.self, "vote") == 1
@@ -31,7 +31,7 @@ package struct PartVotes {
 
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
-        for number in [index, rulesVersion, removalMark] { bytes.append(littleEndian: number) }
+        for number in [index, rulesVersion, storedCount] { bytes.append(littleEndian: number) }
         bytes.append(isTooLarge ? 1 : 0)
         for vote in replies {
             bytes.append(vote == nil ? 0 : 1)
@@ -42,7 +42,7 @@ package struct PartVotes {
 
     /// The request that checks whether the keys of this `peek` are still unchanged.
     package func validation(of keys: [[UInt8]]) -> KeyLoanRequest {
-        var request = KeyLoanRequest(.validate, id: removalMark, number: index, names: keys)
+        var request = KeyLoanRequest(.validate, id: storedCount, number: index, names: keys)
         request.rulesVersion = rulesVersion
         return request
     }

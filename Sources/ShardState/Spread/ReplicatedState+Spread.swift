@@ -57,6 +57,17 @@ extension ReplicatedState {
     /// The commit point of a transaction with shipped commands.
     package func commit(_ decision: TransactionDecision) { ledger.decisions.commit(decision) }
 
+    /// Whether a request has written a borrowed key that is now absent. `last` is the shard's log index.
+    func wasWrittenInLoan(
+        absent place: borrowing Place, _ record: KeyLedger.Borrowed, last: UInt64
+    ) -> Bool {
+        guard let version = numberedDatabases[0].keyspace.lastVersion(ofAbsent: place) else {
+            return false
+        }
+        let next = UInt32(truncatingIfNeeded: last &+ 1)
+        return next &- version < next &- record.version
+    }
+
     /// To be called when database 0 was built from a snapshot or a split.
     func suspendExpiryOfFrozenKeys() {
         for key in ledger.frozenKeys { numberedDatabases[0].keyspace.suspendExpiry(of: key.span) }

@@ -9,9 +9,11 @@ import Topology
 /// can be compared only with an index of the same log. ``KeyArrivals`` has the other version of a key that has moved.
 package enum SpreadWatch {
     private enum Presence: UInt8 {
-        case absent = 0
+        case absentAtHome = 0
         case atHome = 1
         case atOwner = 2
+        /// From ``FeatureVersion/removedKeys`` on.
+        case absentAtOwner = 3
     }
 
     /// Answers with an index in 8 bytes and a `Presence`, for each key.
@@ -27,10 +29,16 @@ package enum SpreadWatch {
         var answer: [UInt8] = []
         for position in 2..<request.count {
             let key = request[position]
-            let isPresent = database.keyspace.locate(key, now: context.now).isPresent
-            answer.append(
-                littleEndian: ownersRecord(of: key, machine)?.atOwner.index ?? context.index)
-            answer.append((isPresent ? side(of: key, machine) : .absent).rawValue)
+            var (presence, record) = (Presence.absentAtHome, KeyLedger.Borrowed?.none)
+            if database.keyspace.locate(key, now: context.now).isPresent {
+                (presence, record) = (side(of: key, machine), ownersRecord(of: key, machine))
+            } else if machine.featureVersion >= FeatureVersion.removedKeys,
+                case .spread = machine.spreadRules.placement(of: key)
+            {
+                (presence, record) = (.absentAtOwner, machine.ledger.record(of: key))
+            }
+            answer.append(littleEndian: record?.atOwner.index ?? context.index)
+            answer.append(presence.rawValue)
         }
         reply.bulk(answer)
     }
@@ -67,8 +75,13 @@ package enum SpreadWatch {
             word.littleEndian(UInt64.self, at: 0), machine.numberedDatabases[0]
         )
         let place = context.locate(key, in: database.keyspace)
-        guard place.isPresent else { return word[8] != Presence.absent.rawValue }
-        guard word[8] != Presence.absent.rawValue, !database.keyspace.hasChangedUnseen(at: place),
+        if let presence = Presence(rawValue: word[8]),
+            presence == .absentAtHome || presence == .absentAtOwner
+        {
+            return place.isPresent
+                || wasWritten(key, at: place, presence, after: index, on: machine, context)
+        }
+        guard place.isPresent, !database.keyspace.hasChangedUnseen(at: place),
             let version = database.keyspace.storedVersion(at: place)
         else { return true }
         if let record = ownersRecord(of: key, machine) {
@@ -87,6 +100,23 @@ package enum SpreadWatch {
         }
         let origin = machine.ledger.arrivals.origin(of: key, version: version, last: context.index)
         return origin?.mayHaveChanged(after: index) ?? true
+    }
+
+    /// Whether a key that is absent, as it was at `index`, has existed in between.
+    private static func wasWritten(
+        _ key: Span<UInt8>, at place: borrowing Place, _ presence: Presence, after index: UInt64,
+        on machine: ReplicatedState, _ context: borrowing ExecutionContext
+    ) -> Bool {
+        let database = machine.numberedDatabases[0]
+        if presence == .absentAtOwner, let record = machine.ledger.record(of: key) {
+            return record.atOwner.mayHaveChanged(after: index)
+                || machine.wasWrittenInLoan(absent: place, record, last: context.index)
+        }
+        let isOwnLog =
+            presence == .absentAtHome ? machine.isHome : machine.slots.serves(SlotID(key: key))
+        // An absent key takes no version along when it moves.
+        return isOwnLog
+            && database.keyspace.mayHaveChanged(at: place, after: index, through: context.index + 1)
     }
 
     private static func ownersRecord(of key: Span<UInt8>, _ machine: ReplicatedState) -> KeyLedger
