@@ -2,16 +2,17 @@
 /// is also near when its last part is the whole of `text`.
 package func nearestKey(to text: String, among keys: [String]) -> String? {
     let wanted = Array(plain(text))
-    var best: (key: String, distance: Int)?
+    var best: (key: String, distance: Int, wholeDistance: Int)?
     for key in keys {
-        var distance = editDistance(wanted, Array(plain(key)))
+        let wholeDistance = editDistance(wanted, Array(plain(key)))
+        var distance = wholeDistance
         if let dot = key.lastIndex(of: ".") {
             let tail = Array(plain(String(key[key.index(after: dot)...])))
             let last = Array(plain(String(text[(text.lastIndex(of: ".") ?? text.startIndex)...])))
             distance = min(distance, editDistance(last, tail) + 1)
         }
-        if distance < best?.distance ?? Int.max {
-            best = (key, distance)
+        if (distance, wholeDistance) < (best?.distance ?? .max, best?.wholeDistance ?? .max) {
+            best = (key, distance, wholeDistance)
         }
     }
     guard let best, best.distance <= max(2, wanted.count / 3) else { return nil }

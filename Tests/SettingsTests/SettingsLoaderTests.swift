@@ -117,6 +117,11 @@ struct SettingsLoaderTests {
                     + "docs/reference/configuration.md; did you mean cluster.seeds?"
             ),
             (
+                "[cluster]\nreplica = 5",
+                "node.toml: cluster.replica: found an unknown key, expected a setting of "
+                    + "docs/reference/configuration.md; did you mean cluster.replicas?"
+            ),
+            (
                 "[clutser]\nname = \"x\"",
                 "node.toml: clutser: found an unknown key, expected a setting of "
                     + "docs/reference/configuration.md; did you mean cluster?"
