@@ -292,6 +292,14 @@ def test_sort_within_a_hash_tag_works_during_a_move(nodes, client):
             spread(nodes, "--cancel")
 
 
+def test_a_transaction_that_can_never_fit_evicts_nothing(nodes, client):
+    client.mset({f"{prefix}:{number}": "x" * 100 for prefix in ("cache", "home") for number in range(500)})
+    with configured(nodes, {"maxmemory-policy": "allkeys-lru", "maxmemory": "3mb"}):
+        with pytest.raises(redis.ResponseError, match="writes alone need more"):
+            client.pipeline().mset({f"cache:{number}": 1 for number in range(120_000)}).execute()
+        assert client.dbsize() == 1000
+
+
 @pytest.mark.parametrize("limit", [{"maxmemory": "1mb"}, {"maxmemory-databases": "0:noeviction:1mb"}])
 def test_loans_and_moves_at_full_memory_lose_nothing(nodes, client, limit):
     data = {f"{prefix}:{number}": f"{number:5}" * 1000 for prefix in ("cache", "new") for number in range(300)}

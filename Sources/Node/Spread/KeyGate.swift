@@ -235,6 +235,12 @@ struct KeyGate {
             let ownership = KeyOwnership(
                 request, row: row, at: nil, on: machine, plan: plan, services.executor)
             if let refusal = ownership.refusal { return .refuse(refusal) }
+            if let cause = ShippingGate.sizeError(of: plan, replicas, services),
+                let error = Self.refusal(
+                    of: request, row, for: cause, on: shard, replicas, services)
+            {
+                return .refuse(error)
+            }
             guard let keys = Self.keysToBorrow(ownership.otherKeys, machine) else {
                 return .refuse(.loanTooLarge)
             }

@@ -73,6 +73,24 @@ struct ShippingGate {
         drafts.removeAll { now.milliseconds(since: $1.seenAt) >= Self.draftMilliseconds }
     }
 
+    /// Set if this node could not hold its shards' parts even without any data. Owners would evict all keys before they refused the last part.
+    static func sizeError(
+        of plan: TransactionPlan, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> CommandError? {
+        let limit = replicas.memory.limit
+        guard limit > 0, plan.byteCount > limit else { return nil }
+        var byteCount = 0
+        for part in plan.parts {
+            guard let group = services.cluster.metadata.shard(of: part.slots.lowerBound),
+                services.cluster.metadata.shards[group]?.replica(on: services.settings.nodeID)
+                    != nil
+            else { continue }
+            byteCount += part.storedByteCount
+        }
+        return byteCount > limit
+            ? CommandError("OOM the transaction's writes alone need more than 'maxmemory'") : nil
+    }
+
     /// Decides about a transaction whose loan is open.
     static func step(
         for request: borrowing Request, _ row: Int, _ want: KeyWants.Want, on shard: ShardIndex,
