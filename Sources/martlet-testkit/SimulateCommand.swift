@@ -38,7 +38,10 @@ struct SimulateCommand: ParsableCommand {
     @Option(help: "Run one seed and show what happened.")
     var replay: UInt64?
 
-    @Flag(help: "With --replay: show the second run, which has no checkers and no fast paths.")
+    @Flag(
+        help:
+            "With --replay: show the second run. For most seeds it has no checkers, and for some no fast paths."
+    )
     var secondRun = false
 
     @Option(help: "Plant a bug; --list-bugs names them.")

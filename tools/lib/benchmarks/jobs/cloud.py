@@ -169,8 +169,8 @@ def cells(case: Result) -> list[str]:
 def comparison(results: list[Result], title: str = "System") -> list[str]:
     heads = [f"{count} client{'s' * (count > 1)}: {unit}" for count in CLIENT_COUNTS for unit in ("median ms", "writes/s")]
     cases = [case for result in results for case in result["cases"]]
-    stalls = any("WAITAOF" in case["name"] and medians(case["loads"][0]["rounds"])["ms"] > 100 for case in cases)
-    note = ["", "With one client, Valkey's `WAITAOF` stalls in this emulation, so those figures don't show its usual speed."] if stalls else []
+    stalled = [case["name"] for case in cases if "WAITAOF" in case["name"] and medians(case["loads"][0]["rounds"])["ms"] > 100]
+    note = ["", f"With one client, this emulation stalls {' and '.join(stalled)}, which is usually faster."] if stalled else []
     return [*table([title, *heads], 1, [cells(case) for case in cases]), *note]
 
 
