@@ -280,7 +280,7 @@ extension World {
             }
             for host in process.loops {
                 guard let shown = host.core.inspect().first(where: { $0.group == group }),
-                    let hash = host.core.stateHash(of: group)
+                    let hash = finalHash(of: group, on: host)
                 else { continue }
                 seen.append((node, shown.appliedIndex, hash))
             }

@@ -4,6 +4,8 @@ import Workloads
 extension World {
     /// How long nodes may take to get below a limit that was lowered by a quarter.
     private static let loweringBound: UInt64 = .seconds(3)
+    /// What a lowered limit leaves beside the keys that must stay. Without it, `-OOM` would be the right answer.
+    private static let leastCacheByteCount = 8 << 10
 
     /// Sets the policies, and fills the cache while nothing is wrong.
     func fill(_ cache: CacheWorkload, _ memory: MemoryPlan) {
@@ -20,7 +22,9 @@ extension World {
     func lowerLimit(of cache: CacheWorkload, _ memory: MemoryPlan) {
         calm(cache) {
             run(until: now + .seconds(1))
-            let limit = memory.smallestLimitByteCount * 3 / 4
+            let limit = max(
+                memory.smallestLimitByteCount * 3 / 4,
+                protectedByteCount(memory) + Self.leastCacheByteCount)
             guard configure(["CONFIG", "SET", "maxmemory", "\(limit)"], cache) else { return }
             run(until: now + Self.loweringBound / 2)
             cache.meanPause = .milliseconds(500)
@@ -38,6 +42,13 @@ extension World {
         if configure(["CONFIG", "SET", "maxmemory", "\(ample)"], cache) {
             run(until: now + .milliseconds(500))
         }
+    }
+
+    /// The most that a node holds and may not evict. The other workloads' streams make it depend on the schedule.
+    private func protectedByteCount(_ memory: MemoryPlan) -> Int {
+        zip(nodes, memory.limitByteCounts).compactMap { node, limit in
+            node.process?.loops.first.map { limit - $0.core.metrics().obtainableByteCount }
+        }.max() ?? 0
     }
 
     private func configure(_ request: [String], _ cache: CacheWorkload) -> Bool {

@@ -24,6 +24,13 @@ extension World {
         }
     }
 
+    /// What all replicas must agree on in the end. Spoiling also leaves a trace in the record of removed keys, which no repair needs to erase.
+    func finalHash(of group: GroupID, on host: LoopHost) -> UInt64? {
+        guard spoiltGroups.contains(group) else { return host.core.stateHash(of: group) }
+        let isHeld = host.core.holds(Self.spoiltKey, in: group) == true
+        return host.core.stateHash(of: group, without: Self.spoiltKey).map { isHeld ? ~$0 : $0 }
+    }
+
     /// Whether all replicas of a group are up, and the spoilt one was copied again, or has lost the added
     /// key by a restart from its log or by a flush.
     ///
