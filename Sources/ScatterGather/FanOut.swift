@@ -122,7 +122,7 @@ package struct FanOut {
 
     // MARK: Retries
 
-    /// What follows a round of a ``SpreadSweep``, a ``ValidatedRead`` or a ``DatabaseCopy``; `nil` for any other command.
+    /// What follows a round of a command that has a ``RoundStep``; `nil` for any other.
     mutating func step(
         after replies: SubrequestReplies, now: Instant, using services: inout LoopServices
     ) -> RoundStep? {

@@ -8,41 +8,38 @@ import Topology
 /// The rounds of a read-only transaction across shards, which the client's node runs without a log entry (docs/internals/spread.md).
 ///
 /// Invariant: the replies are used only if every key was unchanged from its owner's `peek` until a `validate` that was sent after all
-/// peeks were answered. They are then the state at the moment between the two rounds. After a conflict, the home shard freezes the keys.
+/// peeks were answered. They are then the state at the moment between the two phases. After a conflict, the home shard freezes the keys.
 package struct ValidatedRead {
     private enum Phase {
         case reading
-        case validating(reply: [UInt8])
+        case validating(nextPart: Int)
         case freezing
     }
+
+    /// How many parts of a large transaction make a round. That bounds the replies in flight.
+    private static let windowPartCount = 16
 
     private let request: [UInt8]
     private let plan: TransactionPlan
     private let version: RESPVersion
-    private let rulesVersion: UInt64
     private var phase = Phase.reading
+    /// Of the first parts.
+    private var votes: [PartVotes] = []
+    private var replyByteCount = 0
 
-    /// `nil` if the transaction needs the home shard, or is too large to be planned in one turn.
-    package init?(
-        _ request: borrowing Request, version: RESPVersion, _ services: borrowing LoopServices
-    ) {
-        var plan = TransactionPlan(
-            of: request, isWrite: false, version: version, by: services.cluster.spreadRules,
-            services.cluster.metadata.slotTable)
-        guard plan.advance(through: request, services.executor), !plan.parts.isEmpty,
-            !plan.keepsWords
-        else { return nil }
-        (self.request, self.plan) = ([UInt8](copying: request.bytes), plan)
-        (self.version, rulesVersion) = (version, services.cluster.spreadRules.version)
+    package init(_ request: [UInt8], _ plan: TransactionPlan, version: RESPVersion) {
+        precondition(!plan.parts.isEmpty && !plan.keepsWords, "the plan needs the home shard")
+        (self.request, self.plan, self.version) = (request, plan, version)
     }
 
-    package var firstRound: ScatterPlan {
-        round { index in
-            var peek = KeyLoanRequest(.peek, names: plan.parts[index].keys)
-            peek.rulesVersion = rulesVersion
+    /// The peeks of the next parts.
+    package var nextReads: ScatterPlan {
+        round(from: votes.count) { index in
+            var peek = KeyLoanRequest(.peek)
+            peek.rulesVersion = plan.rulesVersion
             var payload: [UInt8] = []
             plan.encode(part: index, as: 0, into: &payload)
-            return peek.words(payload: payload)
+            return peek.words(names: plan.parts[index].keys, payload: payload)
         }
     }
 
@@ -54,7 +51,7 @@ package struct ValidatedRead {
         let step = nextStep(after: replies, services)
         if case .answer = step, plan.parts.count > 1, case let rules = services.cluster.spreadRules
         {
-            services.executor.spreadMeter.noteRequest(shipping: plan, by: rules)
+            services.executor.spreadMeter.noteRequest(shipping: plan.parts.map(\.keys), by: rules)
         }
         return step
     }
@@ -67,41 +64,53 @@ package struct ValidatedRead {
             return .fail(lasting)
         }
         guard errors.isEmpty else { return freeze() }
-        if case .validating(let reply) = phase { return Self.answer(reply) }
-        let votes = replies.strings.compactMap { try? PartVotes(decoding: $0) }
-        guard votes.count == plan.parts.count, !votes.contains(where: \.isTooLarge),
-            replies.output.count <= services.settings.replyByteCount
+        if case .validating(let nextPart) = phase { return validate(from: nextPart, services) }
+        let received = replies.strings.compactMap { try? PartVotes(decoding: $0) }
+        replyByteCount += replies.output.count
+        guard received.count == replies.count, !received.contains(where: \.isTooLarge),
+            replyByteCount <= services.settings.replyByteCount
         else { return freeze() }
-        let results = votes.compactMap { $0.replies.first ?? nil }
-        guard results.count == votes.count else {
+        guard received.allSatisfy({ $0.replies[0] != nil }) else {
             var writer = ReplyWriter(version: version)
             writer.nullArray()
             return Self.answer(writer.bytes)
         }
+        votes += received
+        guard votes.count == plan.parts.count else { return .ask(nextReads) }
+        // A single part was read at one moment.
+        return validate(from: votes.count > 1 ? 0 : votes.count, services)
+    }
+
+    private mutating func validate(from first: Int, _ services: borrowing LoopServices) -> RoundStep
+    {
+        guard first < votes.count else { return reply(services).map(Self.answer) ?? freeze() }
+        let next = round(from: first) { votes[$0].validation.words(names: plan.parts[$0].keys) }
+        phase = .validating(nextPart: first + next.locations.count)
+        return .ask(next)
+    }
+
+    /// `nil` if a share of a split command has failed.
+    private func reply(_ services: borrowing LoopServices) -> [UInt8]? {
         var frame = RequestFrame()
         guard services.executor.parseKept(request.span, into: &frame) != nil else {
             preconditionFailure("a request that was kept can't be read")
         }
-        guard
-            let reply = plan.reply(to: Request(bytes: request.span, frame: frame), replies: results)
-        else { return freeze() }
-        guard votes.count > 1 else { return Self.answer(reply) }
-        phase = .validating(reply: reply)
-        return .ask(round { votes[$0].validation(of: plan.parts[$0].keys).words() })
+        let results = votes.map { $0.replies[0] ?? [] }
+        return plan.reply(to: Request(bytes: request.span, frame: frame), replies: results)
     }
 
-    private func round(_ words: (_ part: Int) -> [[UInt8]]) -> ScatterPlan {
+    private func round(from first: Int, _ words: (_ part: Int) -> [[UInt8]]) -> ScatterPlan {
         var round = ScatterPlan([], .concatenation)
-        for (index, part) in plan.parts.enumerated() {
-            round.add(
-                words(index),
-                at: KeyLocation(slot: part.slots.lowerBound, database: SpreadRules.database))
+        let count = plan.isLarge ? Self.windowPartCount : plan.parts.count
+        for index in plan.parts.indices.dropFirst(first).prefix(count) {
+            let slot = plan.parts[index].slots.lowerBound
+            round.add(words(index), at: KeyLocation(slot: slot, database: SpreadRules.database))
         }
         return round.reusingCarrier()
     }
 
     private mutating func freeze() -> RoundStep {
-        phase = .freezing
+        (phase, votes) = (.freezing, [])
         var round = ScatterPlan([], .concatenation)
         round.add(
             encoded: request,

@@ -179,6 +179,8 @@ struct ShippedCommandTests {
         let votes = try PartVotes(
             decoding: try require(try execute(KeyLoanRequest(.peek, names: names))))
         write(between)
-        expect(try execute(votes.validation(of: names)) != nil, equals: isValid)
+        var validation = votes.validation
+        validation.names = names
+        expect(try execute(validation) != nil, equals: isValid)
     }
 }

@@ -233,6 +233,31 @@ def test_a_read_only_transaction_is_not_logged(nodes, client):
             assert total(nodes, "martlet_entries_applied") - before < 30
 
 
+def test_a_read_only_transaction_of_any_width_is_not_logged(nodes, client):
+    names = [f"cache:{number}" for number in range(70_000)]
+    client.mset({name: name for name in names[::1000]})
+    values = [None if number % 1000 else name for number, name in enumerate(names)]
+    time.sleep(2.1)
+    before = total(nodes, "martlet_entries_applied")
+    assert run(client, ("MGET", *names), *(("GET", name) for name in names[:40_000])) == [values, *values[:40_000]]
+    assert total(nodes, "martlet_entries_applied") - before < 30
+
+
+def test_a_wide_reader_finds_a_moving_token_exactly_once(nodes, client):
+    """Its keys are read and validated in several rounds each."""
+    names = [f"cache:{number}" for number in range(70_000)]
+    client.set(names[0], "token")
+    moves = itertools.pairwise(itertools.cycle(names[:50]))
+
+    def move(_):
+        source, target = next(moves)
+        assert run(client, ("DEL", source), ("SET", target, "token")) == [1, True]
+
+    time.sleep(2.1)
+    with load(move, 1):
+        assert [run(client_of(nodes, number), ("MGET", *names))[0].count("token") for number in (1, 2, 3)] == [1] * 3
+
+
 def test_readers_find_a_moving_token_exactly_once(nodes, client):
     places = [A, B, "home", C]
     client.set(A, "token")

@@ -40,6 +40,8 @@ package struct LoopCore: ~Copyable {
     var subscribers = Subscribers()
     var relay = MessageRelay()
     var keyGate = KeyGate()
+    /// Of this event loop's clients' read-only transactions.
+    var readPlans = PlanDrafts()
     var scriptSeeds: ScriptSeeds
     /// While this loop leads the home shard of spread keys.
     var borrower: KeyBorrower?

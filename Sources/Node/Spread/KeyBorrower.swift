@@ -85,7 +85,7 @@ struct KeyBorrower {
             KeyWants.graceMilliseconds(keys.count + round.keyCount) + round.byteCount / 20_000
         }
 
-        func holds(_ key: [UInt8]) -> Bool { keys.index(of: key.span) != nil || round.holds(key) }
+        func holds(_ key: Span<UInt8>) -> Bool { keys.index(of: key) != nil || round.holds(key) }
     }
 
     /// The next loan starts when this one is returned, or after this time.
@@ -287,11 +287,13 @@ struct KeyBorrower {
         var (keys, round) = (NameTable<Void>(), ShippedRound())
         let busy = loans.values.filter { $0.phase != .forgetting }
         let (lateOwners, table) = (lateOwners, cluster.metadata.slotTable)
-        func isFree(_ key: [UInt8]) -> Bool { !busy.contains { $0.holds(key) } }
+        func isFree(_ key: Span<UInt8>) -> Bool { !busy.contains { $0.holds(key) } }
         func isPrompt(_ slot: SlotID) -> Bool {
             isReachable(slot) && !lateOwners.contains(table.range(of: slot)?.shard ?? .metadata)
         }
-        func isAvailable(_ key: [UInt8]) -> Bool { isFree(key) && isPrompt(Self.slot(of: key)) }
+        func isAvailable(_ key: [UInt8]) -> Bool {
+            isFree(key.span) && isPrompt(Self.slot(of: key))
+        }
         var batch = hasTurn && !home.isPaused ? mover.batch(now: now) : []
         if !batch.allSatisfy(isAvailable) { batch = [] }
         // A large key moves alone. The requests follow at once, in the next loan.
@@ -309,7 +311,7 @@ struct KeyBorrower {
         if !isBulky {
             // Requests make batches smaller.
             batch = takesMore && hasTurn && !home.isPaused ? mover.batch(now: now) : []
-            if !batch.allSatisfy({ isAvailable($0) && !round.holds($0) }) { batch = [] }
+            if !batch.allSatisfy({ isAvailable($0) && !round.holds($0.span) }) { batch = [] }
         }
         for key in batch { keys.insert(key.span, ()) }
         guard !keys.isEmpty || !round.isEmpty else { return }
@@ -680,8 +682,9 @@ struct KeyBorrower {
     private mutating func sendParts(of round: inout ShippedRound, in id: UInt64) {
         for shipment in round.takeShipments() {
             let room = KeyLoanRequest(.room, id: UInt64(shipment.storedByteCount))
-            let prepare = KeyLoanRequest(.prepare, id: id, names: shipment.keys)
-            let steps = (room.id > 0 ? [words(room)] : []) + [words(prepare, shipment.payload)]
+            let prepare = words(
+                KeyLoanRequest(.prepare, id: id), names: shipment.keys, shipment.payload)
+            let steps = (room.id > 0 ? [words(room)] : []) + [prepare]
             outgoing.append(
                 (steps, shipment.slot, .prepare(id, part: shipment.part, shipment.slot)))
         }
@@ -764,10 +767,12 @@ struct KeyBorrower {
         outgoing.append((requests.map { words($0) }, slot, call))
     }
 
-    private func words(_ request: KeyLoanRequest, _ payload: [UInt8] = []) -> [[UInt8]] {
+    private func words(_ request: KeyLoanRequest, names: NameList? = nil, _ payload: [UInt8] = [])
+        -> [[UInt8]]
+    {
         var request = request
         (request.term, request.rulesVersion) = (term, home.rules.version)
-        return request.words(payload: payload)
+        return request.words(names: names, payload: payload)
     }
 
     private func goesHome(_ key: [UInt8]) -> Bool {

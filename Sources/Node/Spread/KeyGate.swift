@@ -328,8 +328,8 @@ struct KeyGate {
         }
         if isRead, case let machine = replicas.shards[shard].ownedMachine,
             !machine.ledger.isEmpty,
-            !KeyLoanRequest.allNames(
-                in: request, satisfy: { machine.custody(of: $0) != .frozen })
+            NameList(encoded: request[2])?.allSatisfy({ machine.custody(of: $0) != .frozen })
+                == false
         {
             return .wait
         }
@@ -442,10 +442,10 @@ struct KeyGate {
 
     /// Whether the session's request is a large transaction that has had its slice of planning in this turn.
     func hasPlanned(_ session: SessionIndex, now: Instant) -> Bool {
-        shipping.hasPlanned(session, now: now)
+        shipping.drafts.hasAdvanced(session, now: now)
     }
 
-    var isPlanning: Bool { shipping.isPlanning }
+    var isPlanning: Bool { !shipping.drafts.isEmpty }
 
     /// How much longer than usual a request may wait at the shard's gate.
     func extraPatienceMilliseconds(on shard: ShardIndex, now: Instant) -> Int {
@@ -493,7 +493,7 @@ struct KeyGate {
         removeAppliedSteps(replicas)
         waits.removeAll { now.milliseconds(since: $1.seenAt) >= Self.lagMilliseconds }
         transfersUntil.removeAll { $1 <= now }
-        shipping.removeOldDrafts(now: now)
+        shipping.drafts.removeOld(now: now)
         chains.removeOld(now: now) { services.connections.session($0) != nil }
     }
 
@@ -538,7 +538,7 @@ struct KeyGate {
     }
 
     /// A collision only borrows the wrong keys first. But a plan fits only the request and the protocol that it was made for.
-    private static func fingerprint(
+    static func fingerprint(
         of request: borrowing Request, isExact: Bool, _ version: RESPVersion
     ) -> UInt64 {
         Keyspace.hash(of: request.bytes.extracting(last: isExact ? .max : 512))

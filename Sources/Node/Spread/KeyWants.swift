@@ -138,7 +138,7 @@ struct KeyWants {
                     || !want.goesAlone && want.plan.map(round.hasRoom) != false
                         && keys.count + want.keys.count <= Self.loanKeyCount
             else { break }
-            guard !want.keys.contains(where: round.holds) else { continue }
+            guard !want.keys.contains(where: { round.holds($0.span) }) else { continue }
             if let plan = want.plan {
                 guard !round.conflicts(with: plan),
                     !keys.items.contains(where: { plan.keys.index(of: $0.name.span) != nil })

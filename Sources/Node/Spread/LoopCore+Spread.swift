@@ -112,7 +112,8 @@ extension LoopCore {
         guard let want = borrower?.wants.takeToMeter(session) else { return }
         let home = replicas.shards[shard].ownedMachine
         services.executor.spreadMeter.noteRequest(
-            borrowing: want.keys, on: home, shipping: want.plan, by: home.spreadRules)
+            borrowing: want.keys, on: home, shipping: want.plan?.parts.map(\.keys) ?? [],
+            by: home.spreadRules)
     }
 
     /// Counts a refusal for size, whose error names no rule.
@@ -132,6 +133,7 @@ extension LoopCore {
     @inline(never)
     mutating func advanceLoans(now: Moment) -> Bool {
         keyGate.sweep(now: now.boot, replicas, services)
+        if !readPlans.isEmpty { readPlans.removeOld(now: now.boot) }
         advanceBorrower(now: now)
         keyGate.keepBorrowers(in: borrower?.wants)
         for (requests, slot, call) in borrower?.takeCalls() ?? [] {

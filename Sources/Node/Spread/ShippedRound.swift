@@ -38,7 +38,7 @@ struct ShippedRound {
     struct Shipment {
         let part: Int
         let slot: SlotID
-        fileprivate(set) var keys: [[UInt8]] = []
+        fileprivate(set) var keys = NameList()
         fileprivate(set) var payload: [UInt8] = []
         fileprivate(set) var storedByteCount = 0
     }
@@ -77,12 +77,11 @@ struct ShippedRound {
     var hasUncommittedParts: Bool { !uncommitted.isEmpty }
 
     /// Whether an owner may have frozen the key for this round.
-    func holds(_ key: [UInt8]) -> Bool {
-        guard
-            isEmpty || writtenKeys.index(of: key.span) != nil || readKeys.index(of: key.span) != nil
+    func holds(_ key: Span<UInt8>) -> Bool {
+        guard isEmpty || writtenKeys.index(of: key) != nil || readKeys.index(of: key) != nil
         else { return false }
         guard isEnding else { return !isEmpty }
-        let slot = SlotID(key: key.span)
+        let slot = SlotID(key: key)
         return uncommitted.contains { $0.contains(slot) }
             || committing.contains { $0.contains(slot) }
     }
@@ -142,13 +141,17 @@ struct ShippedRound {
         sentCount = indexes.upperBound
         return indexes.map { index in
             var shipment = Shipment(part: index, slot: parts[index].slots.lowerBound)
-            for (member, part) in parts[index].entries {
-                shipment.keys += members[member].plan.parts[part].keys
-                shipment.storedByteCount += members[member].plan.parts[part].storedByteCount
+            let entries = parts[index].entries
+            var seen = NameTable<Void>()
+            for (member, part) in entries {
+                let own = members[member].plan.parts[part]
+                own.keys.visit { key in
+                    if entries.count == 1 || seen.insert(key, ()).isNew {
+                        shipment.keys.append(key)
+                    }
+                }
+                shipment.storedByteCount += own.storedByteCount
                 members[member].plan.encode(part: part, as: UInt32(member), into: &shipment.payload)
-            }
-            if parts[index].entries.count > 1 {
-                shipment.keys = NameTable(shipment.keys).items.map(\.name)
             }
             return shipment
         }
@@ -177,12 +180,13 @@ struct ShippedRound {
             }
             let replies = votes.replies[position]
             var predecessors: [UInt32] = []
-            for key in members[member].plan.parts[part].keys
-            where entries.count > 1 && members[member].plan.isWrite {
-                let user = lastUsers.index(of: key.span).map { lastUsers[valueAt: $0] }
-                if let user, !predecessors.contains(user) { predecessors.append(user) }
-                guard replies != nil else { continue }
-                lastUsers[valueAt: lastUsers.insert(key.span, 0).index] = UInt32(member)
+            if entries.count > 1, members[member].plan.isWrite {
+                members[member].plan.parts[part].keys.visit { key in
+                    let user = lastUsers.index(of: key).map { lastUsers[valueAt: $0] }
+                    if let user, !predecessors.contains(user) { predecessors.append(user) }
+                    guard replies != nil else { return }
+                    lastUsers[valueAt: lastUsers.insert(key, 0).index] = UInt32(member)
+                }
             }
             // An abort needs only the vote that causes it.
             guard !members[member].votes.isAborted else { continue }

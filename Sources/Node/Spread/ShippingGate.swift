@@ -50,27 +50,14 @@ struct ShippingGate {
         _ request: borrowing Request, _ row: Int, of session: SessionIndex, fingerprint: UInt64,
         on machine: StateMachine, now: Instant, _ services: borrowing LoopServices
     ) -> Step {
-        var plan =
-            drafts[session].take().flatMap { $0.fingerprint == fingerprint ? $0.plan : nil }
-            ?? TransactionPlan(
+        let plan = drafts.advance(
+            TransactionPlan(
                 of: request, isWrite: services.executor.table.rows[row].kind.isWrite,
                 version: services.connections[session].version, by: machine.spreadRules,
-                services.cluster.metadata.slotTable, home: machine)
-        guard plan.advance(through: request, services.executor) else {
-            drafts[session] = (fingerprint, now, plan)
-            return .giveWay
-        }
+                services.cluster.metadata.slotTable, home: machine),
+            through: request, of: session, fingerprint: fingerprint, now: now, services.executor)
+        guard let plan else { return .giveWay }
         return plan.parts.isEmpty ? .borrow : .request(plan)
-    }
-
-    var isPlanning: Bool { !drafts.isEmpty }
-
-    func hasPlanned(_ session: SessionIndex, now: Instant) -> Bool {
-        drafts.index(of: session).map { drafts[valueAt: $0].seenAt == now } ?? false
-    }
-
-    mutating func removeOldDrafts(now: Instant) {
-        drafts.removeAll { now.milliseconds(since: $1.seenAt) >= Self.draftMilliseconds }
     }
 
     /// Set if this node could not hold its shards' parts even without any data. Owners would evict all keys before they refused the last part.

@@ -62,6 +62,7 @@ extension LoopServices {
             return executor.table.rows[row].slot(
                 of: request, in: database, else: otherwise, hint: hint)
         }
+        if let hint, executor.table.rows[row].isSimple { return .one(hint) }
         let verdict = executor.table.rows[row].slot(
             of: request, by: cluster.spreadRules, else: otherwise)
         return verdict == .crossSlot ? .one(SpreadRules.homeSlot) : verdict

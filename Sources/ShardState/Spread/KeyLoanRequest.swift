@@ -58,36 +58,17 @@ package struct KeyLoanRequest {
         term = Term(header.littleEndian(UInt64.self, at: 16))
         rulesVersion = header.littleEndian(UInt64.self, at: 24)
         guard readsNames else { return }
-        var reader = ByteReader(request.copy(2))
-        while !reader.isAtEnd {
-            guard let name = try? reader.readSized("name") else { return nil }
-            names.append(name)
-        }
+        guard let list = NameList(encoded: request[2]) else { return nil }
+        list.visit { names.append([UInt8](copying: $0)) }
     }
 
-    /// Tests a request's names without copying them. A list that is cut off fails.
-    package static func allNames(
-        in request: borrowing Request, satisfy condition: (Span<UInt8>) -> Bool
-    ) -> Bool {
-        let list = request[2]
-        var offset = 0
-        while offset + 4 <= list.count {
-            let end = offset + 4 + Int(list.littleEndian(UInt32.self, at: offset))
-            guard end <= list.count, condition(list.extracting(offset + 4..<end)) else {
-                return false
-            }
-            offset = end
-        }
-        return offset == list.count
-    }
-
-    package func words(payload: [UInt8] = []) -> [[UInt8]] {
-        var (header, list): ([UInt8], [UInt8]) = ([], [])
+    /// With `list`, that takes the place of ``names``.
+    package func words(names list: NameList? = nil, payload: [UInt8] = []) -> [[UInt8]] {
+        var header: [UInt8] = []
         for field in [id, number, term.rawValue, rulesVersion] {
             header.append(littleEndian: field)
         }
-        for name in names { list.append(sized: name) }
-        return [Array(step.name.utf8), header, list, payload]
+        return [Array(step.name.utf8), header, (list ?? NameList(names)).bytes, payload]
     }
 
     /// Whether the bytes are the start of a request that carries other shards' values: in a loan, or as replies in a transaction.

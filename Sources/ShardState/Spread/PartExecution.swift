@@ -49,12 +49,11 @@ struct PartExecution {
             try commit(loan.id, in: slots, outcome, &context, &executor, reply: &reply)
             return reply.bulk([])
         }
-        guard KeyLoanRequest.allNames(in: request, satisfy: { machine.custody(of: $0) == .own })
-        else {
+        guard let keys = NameList(encoded: request[2]), hasCustody(of: keys) else {
             throw .loanRefusal("has no custody of the keys")
         }
         if step == .validate {
-            try validate(loan, request, &context)
+            try validate(keys, for: loan, &context)
             return reply.bulk([])
         }
         guard let transactions = try? ShippedTransaction.all(in: payload) else { throw .syntax }
@@ -67,7 +66,7 @@ struct PartExecution {
             guard machine.featureVersion >= FeatureVersion.removedKeys else {
                 throw .loanRefusal("has an older feature version")
             }
-            let storedCount = storedCount(ofKeysIn: request)
+            let storedCount = storedCount(of: keys)
             var votes = try vote(
                 on: transactions, in: payload, mayWrite: false, &context, &executor)
             votes.storedCount = storedCount
@@ -212,22 +211,34 @@ struct PartExecution {
         return false
     }
 
-    private func storedCount(ofKeysIn request: borrowing Request) -> UInt64 {
+    /// Also prefetches the keys, so that their look-ups needn't wait for memory one by one.
+    private func hasCustody(of keys: NameList) -> Bool {
+        let table = database.keyspace.prefetchTable(of: SpreadRules.homeSlot)
+        var ahead = KeysAhead()
+        defer { ahead.prefetch() }
+        return keys.allSatisfy { key in
+            if ahead.isFull {
+                ahead.prefetch()
+                ahead.removeAll()
+            }
+            ahead.append(table.key(key))
+            return machine.custody(of: key) == .own
+        }
+    }
+
+    private func storedCount(of keys: NameList) -> UInt64 {
         var count: UInt64 = 0
-        _ = KeyLoanRequest.allNames(in: request) { key in
+        keys.visit { key in
             let place = database.keyspace.locate(key, now: .min)
             if database.keyspace.storedVersion(at: place) != nil { count += 1 }
-            return true
         }
         return count
     }
 
     /// Fails unless the keys are as a `peek` has found them. Under the same rules, none can have been on another shard meanwhile.
     private func validate(
-        _ loan: KeyLoanRequest, _ request: borrowing Request, _ context: inout ExecutionContext
-    )
-        throws(CommandError)
-    {
+        _ keys: NameList, for loan: KeyLoanRequest, _ context: inout ExecutionContext
+    ) throws(CommandError) {
         defer { (context.report.hits, context.report.misses) = (0, 0) }
         guard machine.spreadRules.version == loan.rulesVersion else {
             throw .loanRefusal("has other rules")
@@ -235,7 +246,7 @@ struct PartExecution {
         let hasForgotten = database.keyspace.hasForgottenRemovals(
             after: loan.number, through: context.index + 1)
         var storedCount: UInt64 = 0
-        let isUnchanged = KeyLoanRequest.allNames(in: request) { key in
+        let isUnchanged = keys.allSatisfy { key in
             let place = context.inspect(key, in: database.keyspace)
             if database.keyspace.storedVersion(at: place) != nil { storedCount += 1 }
             return (place.isPresent || !hasForgotten)

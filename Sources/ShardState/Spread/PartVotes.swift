@@ -40,9 +40,9 @@ package struct PartVotes {
         return bytes
     }
 
-    /// The request that checks whether the keys of this `peek` are still unchanged.
-    package func validation(of keys: [[UInt8]]) -> KeyLoanRequest {
-        var request = KeyLoanRequest(.validate, id: storedCount, number: index, names: keys)
+    /// The request that checks whether the keys of this `peek` are still unchanged. It needs their names.
+    package var validation: KeyLoanRequest {
+        var request = KeyLoanRequest(.validate, id: storedCount, number: index)
         request.rulesVersion = rulesVersion
         return request
     }

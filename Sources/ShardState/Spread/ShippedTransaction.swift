@@ -26,10 +26,12 @@ struct ShippedTransaction {
     static func append(
         _ word: Span<UInt8>, as kind: WordKind, at slot: SlotID, to words: inout [UInt8]
     ) {
-        words.append(kind.rawValue)
-        words.append(littleEndian: slot.rawValue)
-        words.append(littleEndian: UInt32(word.count))
-        words.append(copying: word)
+        words.append(addingCapacity: 7 + word.count) {
+            $0.append(kind.rawValue)
+            $0.append(littleEndian: slot.rawValue)
+            $0.append(littleEndian: UInt32(word.count))
+            $0.append(copying: word)
+        }
     }
 
     static func encode(

@@ -33,7 +33,7 @@ extension SpreadMeter {
     /// cost a loan only once. Shipped keys may be millions, so a sample stands for them.
     package mutating func noteRequest(
         borrowing keys: [[UInt8]] = [], on home: ReplicatedState? = nil,
-        shipping plan: TransactionPlan?, by rules: SpreadRules
+        shipping lists: [NameList], by rules: SpreadRules
     ) {
         var parts: [(rule: String, bytes: [UInt8], keyCount: Int, byteCount: Int)] = []
         func add(_ key: [UInt8], keyCount: Int, byteCount: Int) {
@@ -56,11 +56,18 @@ extension SpreadMeter {
                 add(key, keyCount: 1, byteCount: database.keyspace.transferredByteCount(at: place))
             }
         }
-        let shipped = plan?.keys.items ?? []
+        let total = lists.reduce(0) { $0 + $1.count }
         // An odd step doesn't follow a transaction that alternates between two prefixes.
-        let step = shipped.count / Self.sampleCount | 1
-        for index in stride(from: 0, to: shipped.count, by: step) {
-            add(shipped[index].name, keyCount: min(step, shipped.count - index), byteCount: 0)
+        let step = total / Self.sampleCount | 1
+        var (position, sampled) = (0, 0)
+        for list in lists {
+            list.visit { key in
+                if position == sampled {
+                    add([UInt8](copying: key), keyCount: min(step, total - position), byteCount: 0)
+                    sampled += step
+                }
+                position += 1
+            }
         }
         for part in parts {
             noteRequest(under: part.rule, keyCount: part.keyCount, byteCount: part.byteCount)

@@ -18,8 +18,8 @@ package struct TransactionPlan {
         package let page: SlotID
         /// From its lowest key's slot to its highest.
         package fileprivate(set) var slots: ClosedRange<SlotID>
-        /// Distinct.
-        package fileprivate(set) var keys: [[UInt8]] = []
+        /// Distinct in the home shard's plan.
+        package fileprivate(set) var keys = NameList()
         /// Of the commands that need memory.
         package fileprivate(set) var storedByteCount = 0
         /// See ``ShippedTransaction``.
@@ -56,7 +56,7 @@ package struct TransactionPlan {
 
     package let isWrite: Bool
     package private(set) var parts: [Part] = []
-    /// Those of all parts.
+    /// Those of all parts, in the home shard's plan. Only a loan needs to look them up.
     package private(set) var keys = NameTable<Void>()
     package private(set) var byteCount = 0
     /// Whether it has `WATCH`, `ONCE` or a condition.
@@ -68,6 +68,7 @@ package struct TransactionPlan {
     private let rules: SpreadRules
     private let table: SlotTable
     private let homeSlots: ServedSlots
+    private let isOfHome: Bool
     private let pageSlotCount: Int
     /// Off where the home shard's share could fail, or `ONCE` must recognize the command.
     private var maySplit: Bool
@@ -81,13 +82,14 @@ package struct TransactionPlan {
     /// Whether a slot was found to be borrowed in this pass, so that its earlier words may have been shipped.
     private var needsSecondPass = false
 
-    /// With `home`, its own keys stay. Otherwise the home shard is an owner like any other.
+    /// With `home`, its own keys stay. Otherwise the home shard is an owner like any other, and planning ends early with ``keepsWords``.
     package init(
         of request: borrowing Request, isWrite: Bool, version: RESPVersion, by rules: SpreadRules,
         _ table: SlotTable, home: ReplicatedState? = nil
     ) {
         (self.isWrite, self.version) = (isWrite, version)
         (self.rules, self.table, homeSlots) = (rules, table, home?.slots ?? ServedSlots())
+        isOfHome = home != nil
         maySplit = home?.numberedDatabases[0].keyspace.shardedStreamCount ?? 0 == 0
         let pageCount = max(
             Self.wordCount(of: request) / Self.pageLimit.wordCount,
@@ -113,6 +115,8 @@ package struct TransactionPlan {
 
     /// Whether an owner gets several parts.
     package var isLarge: Bool { pageSlotCount < SlotID.count }
+
+    package var rulesVersion: UInt64 { rules.version }
 
     /// Whether the word stays as it is.
     func keeps(wordAt position: Int) -> Bool {
@@ -141,6 +145,7 @@ package struct TransactionPlan {
         var frame = RequestFrame()
         var wordCount = 0
         while routes.count < request.count || needsSecondPass {
+            guard isOfHome || !keepsWords else { return true }
             guard wordCount < Self.sliceWordCount else { return false }
             if routes.count == request.count { discardParts() }
             let word = request[routes.count]
@@ -363,7 +368,7 @@ package struct TransactionPlan {
     ) -> UInt16 {
         let pageStart = slot.rawValue - slot.rawValue % UInt16(pageSlotCount)
         let page = SlotID(max(table.range(of: slot)?.first ?? slot.rawValue, pageStart))
-        let index = Int(pages[page] ?? UInt16(parts.count))
+        let index = pages.index(of: page).map { Int(pages[valueAt: $0]) } ?? parts.count
         if index == parts.count {
             pages[page] = UInt16(index)
             parts.append(Part(page: page, slots: slot...slot))
@@ -376,8 +381,7 @@ package struct TransactionPlan {
     }
 
     private mutating func add(_ key: Span<UInt8>, to part: UInt16) {
-        let (position, isNew) = keys.insert(key, ())
-        if isNew { parts[Int(part)].keys.append(keys.items[position].name) }
+        if !isOfHome || keys.insert(key, ()).isNew { parts[Int(part)].keys.append(key) }
     }
 
     // MARK: Requests and replies
