@@ -16,6 +16,8 @@ package struct FanOut {
         indirect case whileKeysMove(SpreadSweep)
         /// The keys of a read-only transaction may change between its owners' replies.
         indirect case afterConflict(ValidatedRead)
+        /// The shard may refuse a `SORT` whose patterns name keys of other shards.
+        indirect case keyByKey(ScatteredSort)
         /// The value that is read first goes to another database.
         indirect case inOtherDatabase(DatabaseCopy)
     }
@@ -42,7 +44,7 @@ package struct FanOut {
         switch retry {
         case .afterShardSplit(_, _, let database): database
         case .asOrdinaryKey(_, _, let location): location.database
-        case .whileKeysMove, .afterConflict: .whole(0)
+        case .whileKeysMove, .afterConflict, .keyByKey: .whole(0)
         case .inOtherDatabase, nil: .sharded
         }
     }
@@ -126,17 +128,24 @@ package struct FanOut {
     mutating func step(
         after replies: SubrequestReplies, now: Instant, using services: inout LoopServices
     ) -> RoundStep? {
-        if case .afterConflict(var read) = retry {
+        // With another reference left in `retry`, each round would copy all that the earlier ones have gathered.
+        switch retry.take() {
+        case .afterConflict(var read):
             defer { retry = .afterConflict(read) }
             return read.step(after: replies, &services)
-        }
-        if case .inOtherDatabase(var copy) = retry {
+        case .keyByKey(var sort):
+            defer { retry = .keyByKey(sort) }
+            return sort.step(after: replies, &services)
+        case .inOtherDatabase(var copy):
             defer { retry = .inOtherDatabase(copy) }
             return copy.step(after: replies, services.cluster)
+        case .whileKeysMove(var sweep):
+            defer { retry = .whileKeysMove(sweep) }
+            return sweep.step(after: replies, merger, now: now, using: &services)
+        case let other:
+            retry = other
+            return nil
         }
-        guard case .whileKeysMove(var sweep) = retry else { return nil }
-        defer { retry = .whileKeysMove(sweep) }
-        return sweep.step(after: replies, merger, now: now, using: &services)
     }
 
     /// A new plan for a command on all shards, if one of them has split since the last plan.

@@ -214,7 +214,7 @@ def test_flags_exactly_what_a_rule_refuses(sharded):
     requests = {
         "several:": ("BLPOP", "several:1", "several:2", "0.01"), "single:": ("BLPOP", "single:1", "0.01"),
         "tagged:": ("BLPOP", "tagged:{1}1", "tagged:{1}2", "0.01"), "moved:": ("LMOVE", "moved:1", "moved:2", "LEFT", "LEFT"),
-        "weight:": ("SORT", "ids", "BY", "weight:*"), "near:": ("SORT", "near:{1}", "GET", "near:{1}*"),
+        "weight:": ("SORT", "ids", "BY", "weight:*", "STORE", "out"), "near:": ("SORT", "near:{1}", "GET", "near:{1}*"),
         "listed:": ("EVAL", "return redis.call('KEYS', 'lis*')", 0),
         "scanned:": ("EVAL", "return redis.call('SCAN', 0, 'MATCH', 'scanned:1*')", 0), "plain:": ("KEYS", "plain:*")}
     with connect(sharded) as client:
@@ -234,10 +234,11 @@ def test_the_elements_decide_what_a_sort_by_key_names_reaches(sharded):
         run_all(client, [("SADD", "people", "person:1", "person:2"), ("HSET", "person:1", "age", 9), ("HSET", "person:2", "age", 3)])
         _, rows = observe(sharded, lambda: run_all(client, [sort, ("GET", "cache:1"), ("HGET", "person:1", "age")]))
         spread(sharded, "--add=cache:", "--add=person:")
-        refusal = client.run(*sort)
+        refusal = client.run(*sort, "STORE", "out")
         spread(sharded, "--remove=person:")
-        assert client.run(*sort) == harness.request(["person:2", "person:1"])
+        assert client.run(*sort, "STORE", "out") == b":2\r\n"
     assert (rows["cache:*"]["refused"], rows["person:*"]["refused"]) == ([], ["SORT with a pattern"])
+    assert "would slow down SORT with a pattern" in rows["person:*"]["reason"]
     assert b"--remove 'person:'" in refusal
 
 

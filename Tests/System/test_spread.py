@@ -135,7 +135,7 @@ def test_atomic_requests_within_one_slot(client):
 
 
 @pytest.mark.parametrize("words", [
-    ("BLPOP", "list", "cache:2", "0"), ("SORT", "list", "GET", "cache:*"), ("SORT_RO", "list", "BY", "*"),
+    ("BLPOP", "list", "cache:2", "0"), ("SORT", "list", "GET", "cache:*", "STORE", "home"), ("SORT", "list", "BY", "*", "STORE", "home"),
     ("EVAL", "redis.call('del', 'home', 'cache:1') return redis.pcall('keys', 'c*')", "0"),
     *(("EVAL", f"return redis.call({call})", "0") for call in ("'keys', '*'", "'scan', 0", "'dbsize'", "'flushdb'"))])
 def test_a_request_that_no_loan_can_serve_names_the_rule(nodes, client, words):

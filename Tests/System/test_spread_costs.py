@@ -168,7 +168,7 @@ def test_the_status_counts_each_refusal_once_wherever_it_arrives(cluster, node):
         for client in map(stack.enter_context, (*map(connect, cluster.nodes), proxy.connect())):
             # The second script continues on a worker thread.
             for request in [("BLPOP", "jobs:1", "jobs:2", 1), ("EVAL", scan, 0, 1), ("EVAL", scan, 0, 3_000_000),
-                            ("SORT", "ids", "BY", "weight:*")]:
+                            ("SORT", "ids", "BY", "weight:*", "STORE", "out")]:
                 assert client.run(*request).startswith(b"-CROSSSLOT"), request
         expected = {"it's:": 8, "jobs:": 4, "weight:": 4}
         for other in cluster.nodes:

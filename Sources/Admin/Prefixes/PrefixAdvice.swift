@@ -4,7 +4,7 @@ struct PrefixAdvice {
         case spread
         /// Rules match all its keys already.
         case done
-        /// A rule would refuse requests, or slow down a job queue.
+        /// A rule would refuse requests, or slow down `SORT` or a job queue.
         case keep
         /// Spreading would gain little.
         case leave
@@ -48,6 +48,13 @@ struct PrefixAdvice {
         let gain = gains.joined(separator: " and ")
         if !tally.hasHomeKeys {
             (verdict, reason) = (.done, "already spread")
+        } else if !refused.isEmpty,
+            refused.allSatisfy({ $0.hasPrefix("SORT") && $0.hasSuffix("pattern") })
+        {
+            let uses = refused.joined(separator: ", ")
+            (verdict, reason) = (
+                .keep, "a rule would slow down \(uses), and refuse it in scripts or with STORE"
+            )
         } else if !refused.isEmpty {
             (verdict, reason) = (.keep, "a rule would refuse " + refused.joined(separator: ", "))
         } else if prefix?.isOfJobLibrary == true {

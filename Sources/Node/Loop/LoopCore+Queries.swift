@@ -422,6 +422,22 @@ extension LoopCore {
         }
     }
 
+    /// - Returns: `nil` unless the request is a client's read-only `SORT` whose patterns may name keys of several shards.
+    @inline(never)
+    mutating func sortAcrossShards(
+        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+    ) -> Disposition? {
+        guard services.connections[index].hasSocket,
+            let options = PatternSort(request, services.executor.table.commands[row]),
+            !options.staysOnOneShard(by: services.cluster.spreadRules)
+        else { return nil }
+        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+        let sort = ScatteredSort(request, options, version: services.connections[index].version)
+        return scatter(
+            sort.firstRound(by: services.cluster.spreadRules), row: row, retry: .keyByKey(sort),
+            for: index, now: now)
+    }
+
     /// Runs a plan as one command of a client without pending replies. The command is counted when it is answered.
     mutating func scatter(
         _ plan: consuming ScatterPlan, row: Int, retry: FanOut.Retry? = nil,

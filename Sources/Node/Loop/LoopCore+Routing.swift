@@ -133,11 +133,18 @@ extension LoopCore {
             return disposition
         }
         // The client's node chooses the slot, and the shard checks it.
-        let verdict =
-            services.cluster.spreads(database) && shardSlot == nil
-            ? spreadSlot(of: request, found)
-            : services.executor.table.rows[found].slot(
+        let verdict: SlotVerdict
+        if services.cluster.spreads(database) && shardSlot == nil {
+            if request.count > 3, !services.executor.table.rows[found].isSimple,
+                let disposition = sortAcrossShards(request, row: found, from: index, now: now)
+            {
+                return disposition
+            }
+            verdict = spreadSlot(of: request, found)
+        } else {
+            verdict = services.executor.table.rows[found].slot(
                 of: request, in: database, else: shardSlot, hint: hint)
+        }
         switch verdict {
         case .one(let slot) where services.executor.table.rows[found].isScriptOrFlush:
             let location = KeyLocation(slot: slot, database: database)

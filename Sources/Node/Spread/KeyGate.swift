@@ -183,6 +183,12 @@ struct KeyGate {
             fingerprint: fingerprint, isBehind: isBehind, hasUnappliedStep: !changing.isEmpty,
             &borrower, now: now)
         {
+            // The client's node serves such a request itself, so the status must not count a refusal.
+            if case .refuse = verdict, machine.featureVersion >= FeatureVersion.borrowedSortKeys,
+                PatternSort(request, services.executor.table.commands[row]) != nil
+            {
+                return .refuse(.outOfCustody)
+            }
             return verdict
         }
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }

@@ -30,12 +30,7 @@ struct ShippingGate {
         let memoryError: CommandError?
     }
 
-    private static let draftMilliseconds = 2000
-
-    /// The incomplete plans of large transactions.
-    private var drafts = SortedMap<
-        SessionIndex, (fingerprint: UInt64, seenAt: Instant, plan: TransactionPlan)
-    >()
+    var drafts = PlanDrafts()
 
     static func applies(
         to request: borrowing Request, _ row: Int, on machine: StateMachine,

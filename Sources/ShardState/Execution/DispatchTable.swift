@@ -327,7 +327,7 @@ package struct DispatchTable: Sendable {
             && command.keys.positions.isFirstArgument && abs(command.arity) > 1
             && command.subcommands.isEmpty && !command.flags.contains(.blocking)
             && command.shardedUse != .streamSet
-            && !(behavior.reach == .anyKeys && command.categories.contains(.list))
+            && !command.isSort
         row.isMetered =
             isOfClients && kind.concernsShard && !row.isBrief && !command.flags.contains(.fast)
             && !row.isBlocking && message == nil && command.splitting == nil

@@ -96,7 +96,7 @@ package struct KeySampler {
     package mutating func addElementKeys(
         of request: borrowing Request, _ command: Command, on machine: StateMachine
     ) {
-        guard command.behavior.reach == .anyKeys, command.categories.contains(.list) else { return }
+        guard command.isSort else { return }
         var requests = RefusableRequests()
         for pattern in SampledPattern.sortPatterns(in: request)
         where pattern.first == UInt8(ascii: "*") {

@@ -44,7 +44,7 @@ package struct SampledKeys: Sendable {
         useCount += indices.count
         if command.categories.contains(.scripting) { needsLoan = true }
         if step > 1, let last = indices.last { add(request[last]) }
-        guard command.behavior.reach == .anyKeys, command.categories.contains(.list) else { return }
+        guard command.isSort else { return }
         for index in stride(from: 3, to: min(request.count, Self.argumentLimit), by: 1) {
             let (isBy, isGet) = (
                 request[index - 1].equalsIgnoringCase(text: "by"),

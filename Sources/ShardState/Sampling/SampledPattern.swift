@@ -29,7 +29,7 @@ struct SampledPattern: Equatable, Sendable {
                 command.sessionCommand == .keys
                 ? KeySamples.name(of: request[1]) : values(of: "match", in: request).last ?? []
             starts = [Self.start(of: pattern)]
-        } else if command.behavior.reach == .anyKeys, command.categories.contains(.list) {
+        } else if command.isSort {
             let keys = [KeySamples.name(of: request[1])] + values(of: "store", in: request)
             for pattern in sortPatterns(in: request) {
                 guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }

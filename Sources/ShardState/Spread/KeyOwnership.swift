@@ -75,8 +75,7 @@ package struct KeyOwnership {
         {
             refusal = .relayedRuleInScript
         } else if request.count > 3, !command.isBrief,
-            executor.table.commands[row].behavior.reach == .anyKeys,
-            executor.table.commands[row].categories.contains(.list)
+            executor.table.commands[row].isSort
         {
             addSortPatterns(request)
         }
