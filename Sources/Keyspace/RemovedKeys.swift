@@ -34,7 +34,7 @@ package struct RemovedKeys {
     /// During an undo recording: ``lastChange`` at its start, and the floor that its flush will set.
     private var undo: (lastChange: UInt32, flushFloor: UInt32?)?
     /// The keys that it has removed.
-    private var uncommitted: [(hash: UInt64, version: UInt32)] = []
+    private var uncommitted = SmallArray<(hash: UInt64, version: UInt32)>()
 
     package init(isActive: Bool) { self.isActive = isActive }
 
@@ -50,10 +50,15 @@ package struct RemovedKeys {
         if version &+ 1 != lastChange { lastChange = version }
     }
 
-    @inline(never)
+    @inline(always)
     mutating func add(_ hash: UInt64, version: UInt32) {
         guard isActive else { return }
         guard undo == nil else { return uncommitted.append((hash, version)) }
+        record(hash, version: version)
+    }
+
+    @inline(never)
+    private mutating func record(_ hash: UInt64, version: UInt32) {
         if let floor = trimFloor ?? flushFloor, age(of: version) >= age(of: floor) { return }
         // A lock that is taken again and again needs only one record.
         if !heads.isEmpty, case let head = Int(heads[Self.bucket(of: hash)]), head >= 0,
@@ -70,7 +75,7 @@ package struct RemovedKeys {
         guard !isUnused else { return }
         guard undo != nil else { return flush(floor: lastChange) }
         undo?.flushFloor = lastChange
-        uncommitted = []
+        uncommitted = SmallArray()
     }
 
     @inline(always)
@@ -84,18 +89,15 @@ package struct RemovedKeys {
         if let floor = undo.take()?.flushFloor { flush(floor: floor) }
         guard !uncommitted.isEmpty else { return }
         for index in uncommitted.indices {
-            add(uncommitted[index].hash, version: uncommitted[index].version)
+            let key = uncommitted[index]
+            record(key.hash, version: key.version)
         }
-        clearUncommitted()
+        uncommitted = SmallArray()
     }
 
     mutating func rollBack() {
         lastChange = undo.take()?.lastChange ?? lastChange
-        clearUncommitted()
-    }
-
-    private mutating func clearUncommitted() {
-        uncommitted.removeAll(keepingCapacity: uncommitted.count <= 256)
+        uncommitted = SmallArray()
     }
 
     private mutating func flush(floor: UInt32) {
