@@ -66,6 +66,9 @@ struct MixedDrawer {
 
     private mutating func request(maySearch: Bool) -> MixedRequest {
         if let key = unwritten.popLast() { return MixedRequest(direct: [replacement(of: key)]) }
+        if !ballast.isEmpty, features.contains(.multiKeyRequests), uses(.scripts, percent: 6) {
+            return wideLoan()
+        }
         var request = MixedRequest(direct: [], isWrapped: generator.chance(percent: 25))
         let isMultiKey = uses(.multiKeyRequests, percent: 40)
         if uses(.locks, percent: 15) {
@@ -87,6 +90,16 @@ struct MixedDrawer {
         request.declaredKeys = request.scripted.map { $0.commands[0][1] }.filter { _ in
             !uses(.multiKeyRequests, percent: 40)
         }
+        return request
+    }
+
+    /// A script that borrows many of the keys that eviction chooses from, and needs memory itself.
+    private mutating func wideLoan() -> MixedRequest {
+        let names = Array(generator.shuffle(ballast).prefix(8))
+        var request = MixedRequest(direct: [])
+        request.scripted = names.dropLast().map { .read(key: $0) }
+        request.scripted += names.suffix(1).map { replacement(of: $0) }
+        request.declaredKeys = names
         return request
     }
 
