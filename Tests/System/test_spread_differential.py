@@ -79,7 +79,7 @@ class Drawer:
         draw = self.random
         self.chosen = draw.sample(self.places, draw.randint(2, 3))
         self.types = draw.sample(list(COMMANDS), draw.choice([1, 1, 2]))
-        others = draw.sample([self.script, self.transaction, self.transaction, self.indirect], draw.randint(1, 2))
+        others = draw.sample([self.script, self.transaction, self.transaction, self.shipped, self.indirect], draw.randint(1, 2))
         # Each kind has its own share of writes.
         kinds = [(kind, draw.choice([0, 0.5, 1])) for kind in (self.plain, self.plain, *others)]
         requests = []
@@ -145,7 +145,16 @@ class Drawer:
                 queued += self.script(is_write, declares_all=not is_write)
             else:
                 queued += self.script(False, [form for form in READING_FORMS if form[0].endswith("_RO")])
-        watch = [Request(["WATCH", self.key(draw.choice(self.types))]), self.call(writes)] if draw.random() < 0.15 else []
+        return self.enclosed(queued, writes, 0.15)
+
+    def shipped(self, writes):
+        """A transaction without scripts, so that most of its commands run at their owners."""
+        queued = [self.call(writes and self.random.random() < 0.7) for _ in range(self.random.randint(3, 8))]
+        return self.enclosed(queued, writes, 0.4)
+
+    def enclosed(self, queued, writes, watched_share):
+        draw = self.random
+        watch = [Request(["WATCH", self.key(draw.choice(self.types))]), self.call(writes)] if draw.random() < watched_share else []
         return [*watch, Request(["MULTI"]), *(Request(request.words) for request in queued), Request(["EXEC"], [request.locks for request in queued])]
 
 
