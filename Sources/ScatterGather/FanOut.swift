@@ -39,6 +39,14 @@ package struct FanOut {
 
     var client: SessionReference { ticket.session }
 
+    /// Whether it has many rounds that only read, and may therefore end with its client.
+    var endsWithClient: Bool {
+        switch retry {
+        case .afterConflict, .keyByKey: true
+        case .afterShardSplit, .asOrdinaryKey, .whileKeysMove, .inOtherDatabase, nil: false
+        }
+    }
+
     /// The database of the subrequests of a ``PartitionStep``.
     var database: DatabaseID {
         switch retry {

@@ -13,7 +13,7 @@ import ShardState
 /// Invariants:
 /// - A carrier serves either one round of one fan-out, or one client's pipeline of single-partition requests and messages.
 /// - A fan-out has at most one round in flight. That round is stored with each of its carriers and listed with its client.
-/// - A disconnect cancels only rounds that may block. All others run to completion.
+/// - A disconnect cancels only rounds that may block, and the later rounds of a long read. All others run to completion.
 package struct ScatterGather: ~Copyable {
     /// What the event loop must do next. It may call this type again meanwhile, since a subrequest can fan out too.
     package enum Effect {
@@ -244,6 +244,9 @@ package struct ScatterGather: ~Copyable {
         switch replies.content.take() {
         case nil: return nil
         case .lastRound(var fanOut, let gathered):
+            if fanOut.endsWithClient, services.connections.session(fanOut.client) == nil {
+                return nil
+            }
             switch fanOut.step(after: gathered, now: now.boot, using: &services) {
             case .ask(let plan): return scatter(plan, for: fanOut, now: now, using: &services)
             case .answer(let merger, let results):

@@ -1,5 +1,4 @@
 import Commands
-import Keyspace
 import Primitives
 import RESP
 import Sessions
@@ -14,28 +13,30 @@ package struct ScatteredSort {
     private enum Phase {
         case trying
         case listing
-        case weighing
+        case weighing(ElementOrder)
         case fetching
     }
 
-    /// Bounds the turn in which the elements are ordered.
-    private static let elementLimit = 100_000
-    /// A page of look-ups begins small, because its values may be large.
-    private static let pageLookupCounts = 16...4096
+    /// The elements are decoded in one turn, and ordered with their weights in another.
+    private static let limit = (elementCount: 100_000, byteCount: 32 << 20, valueCount: 1_000_000)
+    /// A page begins small, because the size of its values is unknown.
+    private static let pageLookupCount = (first: 16, most: 512)
     private static let pageByteCount = 4 << 20
+    private static let workOfLookup = 2048
 
     private let request: [UInt8]
     private let sort: PatternSort
     private let version: RESPVersion
     private var phase = Phase.trying
     private var elements: [[UInt8]] = []
-    /// What the phase has fetched: for each element, one value for each of its ``sources``.
-    private var values: [[UInt8]?] = []
-    /// The positions in ``values`` that the present round fills.
-    private var awaited: [Int] = []
+    /// Of the phase's values, those of the present round. Each element has one value for each of the ``sources``.
+    private var page = 0..<0
+    private var isPageTransaction = false
+    private var lookupLimit = Self.pageLookupCount.first
+    /// Of the elements and their weights.
     private var byteCount = 0
-    private var pageLookupCount = Self.pageLookupCounts.lowerBound
-    /// The spread keys that were looked up, and the rule of the first one.
+    private var reply: [UInt8] = []
+    /// How many keys were looked up, and the rule of the first spread one.
     private var cost: (rule: String?, keyCount: Int) = (nil, 0)
 
     package init(_ request: borrowing Request, _ sort: PatternSort, version: RESPVersion) {
@@ -58,9 +59,8 @@ package struct ScatteredSort {
                     return .answer(.same, replies)
                 }
                 return list(by: services.cluster.spreadRules)
-            case .listing: try receive(elements: replies)
-            case .weighing, .fetching:
-                try receive(values: replies, limit: services.settings.replyByteCount)
+            case .listing: try receive(listing: replies, &services)
+            case .weighing, .fetching: try receive(values: replies, &services)
             }
             return try proceed(&services)
         } catch {
@@ -68,133 +68,177 @@ package struct ScatteredSort {
         }
     }
 
-    private var sources: [PatternSort.Source] {
-        phase == .weighing ? [sort.weight] : sort.outputs.isEmpty ? [.element] : sort.outputs
-    }
+    // MARK: Elements
 
     /// Without a pattern for the weights, the key's shard can order the elements and apply `LIMIT`.
     private mutating func list(by rules: SpreadRules) -> RoundStep {
         phase = .listing
+        let most = Self.limit.elementCount + 1
+        let unsorted = ["BY", "nosort"].map { Array($0.utf8) }
         let options =
             switch sort.weight {
-            case .element: sort.order
-            case .nothing: Self.words("BY nosort") + sort.order
-            case .lookup: Self.words("BY nosort")
+            case .element: sort.order(limitedTo: most)
+            case .nothing: unsorted + sort.order(limitedTo: most)
+            case .lookup: unsorted + PatternSort.limit(most)
             }
-        // The client's own `LIMIT` overrides this one.
-        let bound = Self.words("LIMIT 0 \(Self.elementLimit + 1)")
-        let words = Self.words("SORT_RO") + [sort.key] + bound + options
+        let words = [Array("SORT_RO".utf8), sort.key] + options
         let location = Self.location(of: sort.key, by: rules)
         return .ask(ScatterPlan(words, at: [location], .same).reusingCarrier())
     }
 
-    private mutating func receive(elements replies: SubrequestReplies) throws(CommandError) {
-        if let error = replies.errors.first { throw CommandError(error) }
-        guard replies.numbers[0] <= Self.elementLimit else {
-            throw CommandError(
-                "ERR a SORT whose patterns name keys of other shards may have \(Self.elementLimit) elements. "
-                    + "Give its keys one hash tag, or remove their rule with martlet spread")
-        }
-        elements = Self.strings(in: replies.output)
-        phase = sort.weight.prefix == nil ? .fetching : .weighing
-    }
-
-    private mutating func receive(values replies: SubrequestReplies, limit: Int)
+    private mutating func receive(
+        listing replies: SubrequestReplies, _ services: inout LoopServices
+    )
         throws(CommandError)
     {
-        byteCount += replies.output.count
-        guard byteCount <= limit else { throw .replyTooLong(limit) }
-        for (position, reply) in zip(awaited, ReplyMerger.decode(replies.output)) {
-            // A key of another type counts as missing.
-            if case .error(let text) = reply, !text.hasPrefix("WRONGTYPE") {
-                throw CommandError(text)
-            }
-            if case .bulk(let value) = reply.elements?.first ?? reply { values[position] = value }
-        }
-        let fitting = Self.pageByteCount * replies.count / replies.output.count
-        pageLookupCount = max(1, min(fitting, 16 * replies.count, Self.pageLookupCounts.upperBound))
+        if let error = replies.errors.first { throw CommandError(error) }
+        byteCount = replies.output.count
+        services.executor.workInTurn += byteCount
+        guard replies.numbers[0] <= Self.limit.elementCount, byteCount <= Self.limit.byteCount
+        else { throw Self.tooLarge }
+        guard case .lookup = sort.weight else { return try beginFetching(for: replies.output) }
+        elements = Self.strings(in: replies.output)
+        phase = .weighing(ElementOrder(hashSecret: services.generator.next()))
     }
+
+    private mutating func beginFetching(for chosen: [UInt8]) throws(CommandError) {
+        (phase, elements, page) = (.fetching, Self.strings(in: chosen), 0..<0)
+        guard valueCount <= Self.limit.valueCount else { throw Self.tooLarge }
+        reply.append(header: "*", Int64(valueCount))
+    }
+
+    // MARK: Values
+
+    private var sources: [PatternSort.Source] {
+        if case .weighing = phase { return [sort.weight] }
+        return sort.outputs.isEmpty ? [.element] : sort.outputs
+    }
+
+    private var valueCount: Int { elements.count * sources.count }
 
     private mutating func proceed(_ services: inout LoopServices) throws(CommandError) -> RoundStep
     {
-        let limit = services.settings.replyByteCount
-        if let page = try nextPage(by: services.cluster.spreadRules, limit: limit) {
-            return .ask(page)
-        }
-        if phase == .weighing {
-            (elements, values, phase) = (try ordered(&services), [], .fetching)
+        let lookups = nextPage(by: services.cluster.spreadRules)
+        guard lookups.isEmpty else { return .ask(round(of: lookups, services.cluster)) }
+        try finishPage(with: [], services)
+        if case .weighing(let order) = phase {
+            try beginFetching(for: try order.reply(to: sort.order, services.executor))
             return try proceed(&services)
         }
         if let rule = cost.rule {
             services.executor.spreadMeter.noteRequest(
                 under: rule, keyCount: cost.keyCount, byteCount: 0)
         }
-        var writer = ReplyWriter(version: version)
-        writer.array(values.count)
-        for value in values {
-            if let value { writer.bulk(value.span) } else { writer.null() }
-        }
-        return .answer(.same, SubrequestReplies(writer.bytes))
+        return .answer(.same, SubrequestReplies(reply))
     }
 
-    /// Extends ``values`` by a page of look-ups. Returns `nil` if the phase has none left.
-    private mutating func nextPage(by rules: SpreadRules, limit: Int) throws(CommandError)
-        -> ScatterPlan?
+    /// The look-ups of the next page. Without any, it is the phase's last.
+    private mutating func nextPage(by rules: SpreadRules) -> [[[UInt8]]] {
+        var lookups: [[[UInt8]]] = []
+        let (sources, count) = (sources, valueCount)
+        var end = page.upperBound
+        while end < count, lookups.count < lookupLimit {
+            if let words = sources[end % sources.count].request(for: elements[end / sources.count])
+            {
+                let key = words[1]
+                lookups.append(words)
+                cost = (cost.rule ?? rules.prefix(matching: key.span), cost.keyCount + 1)
+            }
+            end += 1
+        }
+        page = page.upperBound..<end
+        return lookups
+    }
+
+    /// During a move it is one transaction, which takes one loan. Separate look-ups would take a loan each, one after the other.
+    private mutating func round(of lookups: [[[UInt8]]], _ cluster: borrowing ClusterView)
+        -> ScatterPlan
     {
-        var page = ScatterPlan([], .concatenation)
-        let (sources, mget, hget) = (sources, Self.words("MGET"), Self.words("HGET"))
-        awaited = []
-        while values.count < elements.count * sources.count, awaited.count < pageLookupCount {
-            let element = elements[values.count / sources.count]
-            // Patterns can repeat an element any number of times.
-            byteCount += element.count + MemoryLayout<[UInt8]>.stride
-            guard byteCount <= limit else { throw .replyTooLong(limit) }
-            switch sources[values.count % sources.count] {
-            case .element: values.append(element)
-            case .nothing: values.append(nil)
-            case .lookup(let prefix, let suffix, let field):
-                let key = prefix + element + suffix
-                if !PartitionKey.isOne(key.span) {
-                    awaited.append(values.count)
-                    page.add(
-                        field.map { hget + [key, $0] } ?? mget + [key],
-                        at: Self.location(of: key, by: rules))
-                    cost = (cost.rule ?? rules.prefix(matching: key.span), cost.keyCount + 1)
-                }
-                values.append(nil)
+        var round = ScatterPlan([], .concatenation)
+        let rules = cluster.spreadRules
+        isPageTransaction = rules.isChanging
+        guard isPageTransaction else {
+            for words in lookups { round.add(words, at: Self.location(of: words[1], by: rules)) }
+            return round.reusingCarrier()
+        }
+        let home = SpreadRules.homeSlot
+        var transaction: [UInt8] = []
+        transaction.append(.read, slot: home, watchedCount: 0, queuedCount: lookups.count)
+        for words in lookups {
+            var command: [UInt8] = []
+            command.append(request: words)
+            transaction.append(.command, command.span)
+        }
+        if cluster.metadata.featureVersion >= FeatureVersion.shippedCommands {
+            TransactionRequest.allowShipping(&transaction)
+        }
+        round.add(encoded: transaction, at: KeyLocation(slot: home, database: SpreadRules.database))
+        return round.reusingCarrier()
+    }
+
+    private mutating func receive(values: SubrequestReplies, _ services: inout LoopServices)
+        throws(CommandError)
+    {
+        var replies = ReplyMerger.decode(values.output)
+        if isPageTransaction {
+            if let error = values.errors.first { throw CommandError(error) }
+            replies = replies[0].elements ?? []
+        }
+        // With all shards on this event loop, the pages would otherwise follow each other in one turn.
+        services.executor.workInTurn += replies.count * Self.workOfLookup + values.output.count
+        let fitting = Self.pageByteCount * replies.count / values.output.count
+        lookupLimit = max(1, min(fitting, 2 * replies.count, Self.pageLookupCount.most))
+        try finishPage(with: replies, services)
+    }
+
+    private mutating func finishPage(with replies: [Reply], _ services: borrowing LoopServices)
+        throws(CommandError)
+    {
+        var replies = replies[...]
+        let sources = sources
+        for position in page {
+            let (element, source) = (
+                elements[position / sources.count], sources[position % sources.count]
+            )
+            var value: [UInt8]?
+            if case .element = source {
+                value = element
+            } else if source.request(for: element) != nil {
+                value = try Self.value(in: replies.removeFirst())
+            }
+            if case .weighing(let order) = phase {
+                byteCount += value?.count ?? 0
+                guard byteCount <= Self.limit.byteCount else { throw Self.tooLarge }
+                order.append(element, weight: value)
+            } else if let value {
+                let limit = services.settings.replyByteCount
+                guard reply.count + value.count <= limit else { throw .replyTooLong(limit) }
+                reply.append(bulk: value.span)
+            } else {
+                reply += version == .two ? Array("$-1\r\n".utf8) : Array("_\r\n".utf8)
             }
         }
-        return awaited.isEmpty ? nil : page.reusingCarrier()
     }
 
-    /// Runs the command on a copy of the elements and their weights, so that the order and the errors are its own.
-    private func ordered(_ services: inout LoopServices) throws(CommandError) -> [[UInt8]] {
-        var keyspace = Keyspace(hashSecret: services.generator.next(), isWhole: true)
-        let list = Array("l".utf8)
-        for (position, (element, weight)) in zip(elements, values).enumerated() {
-            var place = keyspace.locate(list.span, now: 0)
-            keyspace.insert(element.span, at: position, ofList: list.span, at: &place)
-            guard let weight else { continue }
-            let key = [UInt8(ascii: "w")] + element
-            place = keyspace.locate(key.span, now: 0)
-            keyspace.setString(weight.span, of: key.span, at: &place, deadline: Keyspace.noDeadline)
+    /// A key of another type counts as missing.
+    private static func value(in reply: Reply) throws(CommandError) -> [UInt8]? {
+        if case .error(let text) = reply, !text.hasPrefix("WRONGTYPE"),
+            text.firstRange(of: " a sharded stream") == nil
+        {
+            throw CommandError(text)
         }
-        var bytes: [UInt8] = []
-        var frame = RequestFrame()
-        bytes.append(request: Self.words("SORT_RO l BY w*") + sort.order)
-        guard let row = services.executor.parseKept(bytes.span, into: &frame),
-            let body = services.executor.table.bodies[row].read
-        else { preconditionFailure("SORT_RO has no body") }
-        var context = ExecutionContext(
-            now: 0, featureVersion: FeatureVersion.longCommands, database: SpreadRules.database)
-        var writer = ReplyWriter()
-        try body(keyspace, Request(bytes: bytes.span, frame: frame), &context, &writer)
-        return Self.strings(in: writer.bytes)
+        return if case .bulk(let value) = reply.elements?.first ?? reply { value } else { nil }
+    }
+
+    private static var tooLarge: CommandError {
+        CommandError(
+            "ERR a SORT whose patterns name keys of other shards may have \(limit.elementCount) elements, "
+                + "\(limit.byteCount >> 20) MiB of elements and weights, and \(limit.valueCount) results. "
+                + "Give its keys one hash tag, or remove their rule with martlet spread")
     }
 
     private static func isRefusal(_ error: String) -> Bool {
         error.hasPrefix("CROSSSLOT") || error == CommandError.outOfCustody.text
-            || error == CommandError.loanTooLarge.text
     }
 
     private static func strings(in array: [UInt8]) -> [[UInt8]] {
@@ -205,9 +249,5 @@ package struct ScatteredSort {
 
     private static func location(of key: [UInt8], by rules: SpreadRules) -> KeyLocation {
         KeyLocation(slot: rules.slot(of: key.span), database: SpreadRules.database)
-    }
-
-    private static func words(_ line: String) -> [[UInt8]] {
-        line.utf8.split(separator: UInt8(ascii: " ")).map { Array($0) }
     }
 }

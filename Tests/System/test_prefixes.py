@@ -155,7 +155,7 @@ def test_says_what_is_used_together(outsider):
             ("EVAL", "for i = 1, 99 do redis.call('DEL', 'bull:mail:' .. i) end redis.call('DEL', 'hidden:1')", 1, "bull:mail:wait"),
             ("EVAL", long_script, 0), ("BLPOP", "queue:default", "0.01")]))
     assert {(group["via"], group["atomic"], *group["prefixes"]) for group in report["groups"]} == {
-        ("MGET", False, "page:*", "post:*"), ("SUNION", True, "likes:*", "tags:*"), ("SORT", True, "ids:*", "weight:*"),
+        ("MGET", False, "page:*", "post:*"), ("SUNION", True, "likes:*", "tags:*"), ("SORT", False, "ids:*", "weight:*"),
         ("transactions", True, "order:*", "stock:*"), ("scripts (undeclared keys)", True, "bull:mail:*", "hidden:*"),
         ("scripts (undeclared keys)", True, "early:*", "late:*")}
     assert {name: row["blocking"] for name, row in rows.items() if row["blocking"]} == {"emails": ["BRPOP"], "queue:*": ["BLPOP"]}

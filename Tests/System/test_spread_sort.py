@@ -1,5 +1,6 @@
 """A read-only SORT whose patterns name spread keys of several shards."""
 import itertools
+import json
 import random
 
 import harness
@@ -8,13 +9,15 @@ import pytest
 import redis
 import walrus
 from harness import wait_until
-from test_spread import SETTINGS, client_of, raw, spread
+from test_spread import SETTINGS, client_of, connect, martlet, raw, rules, spread
+from test_spread_combinations import leader_of
 from test_spread_loans import load
 
 
 @pytest.fixture(scope="module")
 def nodes():
     with harness.cluster(3, SETTINGS) as nodes:
+        nodes.hold_leaders()
         spread(nodes, "--add", "cache:", "--add", "user|")
         yield nodes
 
@@ -41,11 +44,11 @@ def test_replies_and_errors_are_those_of_redis(nodes, protocol, monkeypatch):
         return "".join(f" {option}" for option in options if draw.random() < 0.4)
 
     with harness.redis_server() as (port, _), harness.RawClient("127.0.0.1", port) as judge, proxies.running(nodes) as proxy, \
-            raw(nodes, 2) if protocol == "2" else proxy.connect() as martlet:
+            raw(nodes, 2) if protocol == "2" else proxy.connect() as ours:
         def same(line):
-            assert martlet.run(*line.split()) == judge.run(*line.split()), line
+            assert ours.run(*line.split()) == judge.run(*line.split()), line
 
-        for connection in (martlet, judge):
+        for connection in (ours, judge):
             connection.run("HELLO", protocol)
         same("MSET " + " ".join(f"cache:w{number} {draw.randrange(40) / 4} home{number} {number}" for number in range(0, 400, 2)))
         for number in range(0, 400, 5):
@@ -68,6 +71,7 @@ def test_replies_and_errors_are_those_of_redis(nodes, protocol, monkeypatch):
         for line in ("numbers BY cache:h*x->text", "home0 BY cache:w*", "absent GET cache:w*", "numbers BY cache:w* LIMIT 0 x",
                      "numbers BY cache:w* typo", "numbers GET cache:w* LIMIT 1", "numbers GET cache:w* BY"):
             same(f"SORT {line}")
+        same("SORT_RO numbers GET cache:w* STORE out")
 
 
 def test_an_object_mapper_orders_its_models_while_others_are_created(nodes, client):
@@ -115,3 +119,63 @@ def test_only_the_elements_that_need_a_look_up_count_toward_the_limit(client):
     with pytest.raises(redis.ResponseError, match="may have 100000 elements"):
         client.sort("ids", by="cache:*", start=0, num=1)
     assert client.sort("ids", by="*", start=0, num=1) == ["0"]
+    with pytest.raises(redis.ResponseError, match="may have 100000 elements"):
+        client.sort("ids", get="cache:*", start=0, num=-1)
+    with pytest.raises(redis.ResponseError, match="1000000 results"):
+        client.sort("ids", get=["cache:*"] * 11, start=0, num=100_000)
+
+
+def test_large_weights_are_refused(client):
+    client.rpush("ids", *range(300), *["large"] * 4000)
+    client.set("cache:large", "x" * 100_000)
+    with pytest.raises(redis.ResponseError, match="32 MiB of elements and weights"):
+        client.sort("ids", by="cache:*", alpha=True, start=0, num=1)
+
+
+@pytest.mark.parametrize("tag", "abcd")
+def test_patterns_on_its_own_slot_and_on_the_home_shard_borrow_nothing(client, tag):
+    client.rpush(f"cache:{{{tag}}}ids", *range(100_001))
+    client.mset({f"cache:{{{tag}}}name0": "near", "home0": "far"})
+    assert client.sort(f"cache:{{{tag}}}ids", by="nosort", get=[f"cache:{{{tag}}}name*", "home*"], start=0, num=1) == ["near", "far"]
+
+
+def test_a_sharded_stream_counts_as_missing(client):
+    client.rpush("ids", 1, 2)
+    client.set("cache:1", "one")
+    client.execute_command("STREAM.SET", "cache:2", "PARTITIONS", 2, "BY", "user")
+    assert client.sort("ids", get=["cache:*", "cache:*->field"]) == ["one", None, None, None]
+
+
+def test_a_move_changes_no_result(nodes, client):
+    values = {f"move:{number}": str(-number) for number in range(3000)}
+    client.rpush("ids", *range(3000))
+    client.mset(values)
+    for change in ("--add", "--remove"):
+        martlet("spread", connect(nodes), change, "move:", "--detach")
+        for number in itertools.cycle((1, 2, 3)):
+            is_moving = rules(nodes).split()[1] != "0"
+            assert client_of(nodes, number).sort("ids", by="move:*", get="move:*") == list(reversed(values.values()))
+            if not is_moving:
+                break
+
+
+def test_a_node_that_has_yet_to_learn_a_rule_keeps_the_order_of_its_pipeline(nodes, client):
+    client.rpush("ids", 1, 2)
+    client.mset({"late:1": 2, "late:2": 1})
+    sort = ("SORT_RO", "ids", "BY", "late:*")
+    report = json.loads(harness.admin(nodes.nodes[0], "/topology")[1])
+    leaders = {report["directory"]["leader"], report["shards"][0]["leader"]}
+    name = next(row["name"] for row in report["nodes"] if row["id"] not in leaders)
+    late, home = int(name.removeprefix("node-")), leader_of(nodes, 0)
+    with raw(nodes, late) as connection:
+        assert connection.run(*sort) == harness.request(["2", "1"])
+        nodes.pause(late)
+        try:
+            connection.send_raw(b"".join(map(harness.request, [("RPUSH", "ids", 3), sort, ("DEL", "late:1"), ("RPUSH", "ids", 4), sort])))
+            martlet("spread", f"--connect=127.0.0.1:{nodes.nodes[home - 1]['cluster_port']}", "--detach", "--add", "late:")
+            wait_until(lambda: "late:" in rules(nodes, home), 60, "the home shard's node has the rule")
+        finally:
+            nodes.resume(late)
+        replies = [connection.reply() for _ in range(5)]
+    wait_until(lambda: rules(nodes).split()[1] == "0", 60, "the move ends")
+    assert replies == [b":3\r\n", harness.request(["3", "2", "1"]), b":1\r\n", b":4\r\n", harness.request(["1", "3", "4", "2"])]

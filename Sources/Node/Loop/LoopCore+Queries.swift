@@ -1,4 +1,5 @@
 import Commands
+import Forwarding
 import Keyspace
 package import Primitives
 import RESP
@@ -422,20 +423,45 @@ extension LoopCore {
         }
     }
 
-    /// - Returns: `nil` unless the request is a client's read-only `SORT` whose patterns may name keys of several shards.
+    /// With `record`, a shard has refused the request, which this node had sent by older rules.
+    ///
+    /// - Returns: `nil` unless it is a client's read-only `SORT` whose patterns may name keys of several shards.
     @inline(never)
     mutating func sortAcrossShards(
-        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+        _ request: borrowing Request, row: Int, resending record: UnansweredRequests.Record? = nil,
+        for requester: Requester, now: Moment
     ) -> Disposition? {
+        let (index, rules) = (requester.session, services.cluster.spreadRules)
         guard services.connections[index].hasSocket,
             let options = PatternSort(request, services.executor.table.commands[row]),
-            !options.staysOnOneShard(by: services.cluster.spreadRules)
+            !options.staysOnOneShard(by: rules)
         else { return nil }
-        guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
         let sort = ScatteredSort(request, options, version: services.connections[index].version)
+        let (round, retry) = (sort.firstRound(by: rules), FanOut.Retry.keyByKey(sort))
+        guard let record else {
+            guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
+            return scatter(round, row: row, retry: retry, for: index, now: now)
+        }
+        guard services.connections[index].replies.head >= record.sequence else {
+            return .wait(.turn)
+        }
         return scatter(
-            sort.firstRound(by: services.cluster.spreadRules), row: row, retry: .keyByKey(sort),
-            for: index, now: now)
+            round, row: row, retry: retry, resending: request, record, for: requester, now: now)
+    }
+
+    /// Runs a plan in place of a refused request. The client's later requests wait for it, whether they are refused or new.
+    mutating func scatter(
+        _ plan: ScatterPlan, row: Int, retry: FanOut.Retry, resending request: borrowing Request,
+        _ record: UnansweredRequests.Record, for requester: Requester, now: Moment
+    ) -> Disposition {
+        let ticket = services.connections.reserveReply(for: requester)
+        forwarding.noteRequestHere(
+            request, ticket, isWrite: record.isWrite, at: record.location, of: record.group,
+            using: services)
+        services.connections[requester.session].noteDetour()
+        let fanOut = FanOut(ticket, row: row, retry: retry)
+        perform(gathers.scatter(plan, for: fanOut, now: now, using: &services), now: now)
+        return .accepted
     }
 
     /// Runs a plan as one command of a client without pending replies. The command is counted when it is answered.

@@ -136,7 +136,7 @@ extension LoopCore {
         let verdict: SlotVerdict
         if services.cluster.spreads(database) && shardSlot == nil {
             if request.count > 3, !services.executor.table.rows[found].isSimple,
-                let disposition = sortAcrossShards(request, row: found, from: index, now: now)
+                let disposition = sortAcrossShards(request, row: found, for: requester, now: now)
             {
                 return disposition
             }
@@ -653,6 +653,11 @@ extension LoopCore {
             record.location.slot == SpreadRules.homeSlot
         {
             if let disposition = resendToAllShards(request, row, record, for: requester, now: now) {
+                return disposition
+            }
+            if let disposition = sortAcrossShards(
+                request, row: row, resending: record, for: requester, now: now)
+            {
                 return disposition
             }
             subscribers.noteResentHome(record.sequence, of: requester.session, services)

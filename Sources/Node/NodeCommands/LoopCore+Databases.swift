@@ -321,15 +321,9 @@ extension LoopCore {
         }
         do throws(CommandError) {
             let sweep = try SpreadSweep(command, request, holder: services.generator.next())
-            let ticket = services.connections.reserveReply(for: requester)
-            // The client's later requests wait for it, whether they are refused or new.
-            forwarding.noteRequestHere(
-                request, ticket, isWrite: record.isWrite, at: record.location, of: record.group,
-                using: services)
-            services.connections[index].noteDetour()
-            let fanOut = FanOut(ticket, row: row, retry: .whileKeysMove(sweep))
-            perform(gathers.scatter(sweep.hold, for: fanOut, now: now, using: &services), now: now)
-            return .accepted
+            return scatter(
+                sweep.hold, row: row, retry: .whileKeysMove(sweep), resending: request, record,
+                for: requester, now: now)
         } catch {
             return services.refuse(requester, error)
         }

@@ -44,7 +44,7 @@ struct KeyGate {
         case decision(TransactionDecision, sequence: UInt64, fingerprint: UInt64)
     }
 
-    /// Paces the detours of a command on all keys while two nodes have different rules.
+    /// Paces the detours of a command on all keys, or of a `SORT`, while two nodes have different rules.
     private static let misroutedMilliseconds = 50
     private static let yieldMilliseconds = 15
     /// A wait without a retry for this long has ended.
@@ -178,17 +178,18 @@ struct KeyGate {
             }
             ownership.add(lesson.keys)
         }
+        if ownership.refusal != nil || ownership.followsElements || ownership.usesAllKeys,
+            machine.featureVersion >= FeatureVersion.borrowedSortKeys,
+            let sort = PatternSort(request, services.executor.table.commands[row]),
+            !sort.staysOnOneShard(by: machine.spreadRules)
+        {
+            return verdict(onScatteredSortOf: session, isBehind: isBehind, now: now, services)
+        }
         if let verdict = obstacle(
             to: ownership, of: command, on: shard, machine, for: reference,
             fingerprint: fingerprint, isBehind: isBehind, hasUnappliedStep: !changing.isEmpty,
             &borrower, now: now)
         {
-            // The client's node serves such a request itself, so the status must not count a refusal.
-            if case .refuse = verdict, machine.featureVersion >= FeatureVersion.borrowedSortKeys,
-                PatternSort(request, services.executor.table.commands[row]) != nil
-            {
-                return .refuse(.outOfCustody)
-            }
             return verdict
         }
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
@@ -279,6 +280,18 @@ struct KeyGate {
             }
             return .admitRemainder(admission.remainder, terms)
         }
+    }
+
+    /// Leaves a `SORT` to its client's node.
+    private mutating func verdict(
+        onScatteredSortOf session: SessionIndex, isBehind: Bool, now: Instant,
+        _ services: borrowing LoopServices
+    ) -> Verdict {
+        // That node's first try. This error doesn't count as a rule's refusal.
+        if services.connections[session].carriesSubrequests { return .refuse(.outOfCustody) }
+        // It has yet to learn the rules.
+        if waitedMilliseconds(session, now: now) < Self.misroutedMilliseconds { return .wait }
+        return isBehind ? .giveWay : .detour
     }
 
     /// Why a request with these keys can't be admitted now. Keys that are missing on the home shard are requested.

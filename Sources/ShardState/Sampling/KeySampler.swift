@@ -87,8 +87,10 @@ package struct KeySampler {
         add(
             SampledPattern.all(in: request, command).filter { isQueued || !$0.start.isEmpty },
             .pattern)
+        let isSplittable =
+            command.splitting != nil || !isQueued && PatternSort(request, command) != nil
         let usage: KeySamples.Usage =
-            mayBlock && !isQueued ? .blocking : command.splitting == nil ? .command : .splittable
+            mayBlock && !isQueued ? .blocking : isSplittable ? .splittable : .command
         for index in 0..<windows.count { add(request, row: row, command, usage, to: index) }
     }
 

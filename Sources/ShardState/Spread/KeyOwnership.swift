@@ -190,7 +190,11 @@ package struct KeyOwnership {
                 add(elementsOf: request[1], in: pattern, parts)
                 continue
             }
-            let objection = "a pattern of SORT can't name spread keys of other shards"
+            // `ONCE` can store a script's error, so all replicas must give the same one.
+            let objection =
+                (machine.featureVersion >= FeatureVersion.borrowedSortKeys
+                    ? "with STORE, or in a transaction or script, " : "")
+                + "a pattern of SORT can't name spread keys of other shards"
             guard star == 0, !isOfTransaction else {
                 add(keysBeginning: pattern.extracting(first: star), objection)
                 continue

@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import Primitives
 import RESP
 import Topology
@@ -24,7 +25,15 @@ package struct PatternSort {
                 field: field.isEmpty ? nil : [UInt8](copying: field))
         }
 
-        package var prefix: [UInt8]? {
+        /// The request that reads its value for an element; `nil` if it names no client's key.
+        package func request(for element: [UInt8]) -> [[UInt8]]? {
+            guard case .lookup(let prefix, let suffix, let field) = self,
+                case let key = prefix + element + suffix, !PartitionKey.isOne(key.span)
+            else { return nil }
+            return field.map { [Array("HGET".utf8), key, $0] } ?? [Array("MGET".utf8), key]
+        }
+
+        fileprivate var prefix: [UInt8]? {
             if case .lookup(let prefix, _, _) = self { prefix } else { nil }
         }
     }
@@ -51,7 +60,9 @@ package struct PatternSort {
                 if let prefix = weight.prefix { prefixes.append(prefix) } else { sorts = false }
             } else if rest >= 1, word.equalsIgnoringCase(text: "get") {
                 outputs.append(Source(request[index + 1]))
-            } else if rest >= 1, word.equalsIgnoringCase(text: "store") {
+            } else if rest >= 1, word.equalsIgnoringCase(text: "store"),
+                command.flags.contains(.write)
+            {
                 return nil
             } else {
                 count = rest >= 2 && word.equalsIgnoringCase(text: "limit") ? 3 : 1
@@ -64,13 +75,29 @@ package struct PatternSort {
         if !sorts { weight = .nothing }
     }
 
-    /// Whether a single shard can serve it, whatever the elements are.
+    /// Whether the keys of its patterns are all on the home shard, or all with the sorted key, whatever the elements are.
     package func staysOnOneShard(by rules: SpreadRules) -> Bool {
-        prefixes.allSatisfy { prefix in
-            let placement = rules.placement(ofKeysBeginning: prefix.span)
-            if case .spread? = placement { return placement == rules.placement(of: key.span) }
-            return placement == .home
+        let placements = prefixes.map { rules.placement(ofKeysBeginning: $0.span) }
+        return placements.allSatisfy { $0 == .home }
+            || placements.allSatisfy { $0 == rules.placement(of: key.span) }
+    }
+
+    /// The ``order``, changed so that it chooses at most `count` elements.
+    package func order(limitedTo count: Int) -> [[UInt8]] {
+        var words = Self.limit(count) + order
+        for index in words.indices.dropLast(2) {
+            let (option, number) = (words[index], words[index + 2])
+            guard option.span.equalsIgnoringCase(text: "limit"),
+                let own = number.span.decimalInteger(), own < 0 || own > count
+            else { continue }
+            words[index + 2] = Array(String(count).utf8)
         }
+        return words
+    }
+
+    /// The option that chooses the first elements.
+    package static func limit(_ count: Int) -> [[UInt8]] {
+        ["LIMIT", "0", String(count)].map { Array($0.utf8) }
     }
 }
 
