@@ -39,7 +39,7 @@ INSTRUCTIONS = {
     "XADD": 6540,
     "MULTI": 5115,
     "EVALSHA": 18670,  # runs of one program differ by up to 200
-    "unlock script": 12320,
+    "unlock script": 12210,
     "XADD DELAY": 7700,  # runs of one program differ by up to 4 %
     "work queue": 8600,
     "blocked BRPOP": 11240,
