@@ -10,6 +10,10 @@ let base: [SwiftSetting] = [
     // of a `SET`.
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
+    // This pass prepares debug information for async functions, and takes over 20 minutes for `LoopCore.executeRequests`.
+    .unsafeFlags(
+        ["-Xllvm", "-sil-disable-pass=MovedAsyncVarDebugInfoPropagator"],
+        .when(configuration: .debug)),
     // Backtraces and profiles need the lines only. Given to the driver, SwiftPM's own `-g` would overrule it.
     .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release)),
 ]
