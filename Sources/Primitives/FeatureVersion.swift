@@ -178,5 +178,5 @@ package enum FeatureVersion {
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.
-    package static let newest: UInt16 = 16
+    package static let newest: UInt16 = 17
 }

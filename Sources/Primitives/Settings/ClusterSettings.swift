@@ -33,12 +33,13 @@ package struct ClusterSettings: Equatable, Sendable {
             alone does not. Ignored after bootstrap.
             """)
         let bootstrap = table.declare(
-            "cluster.bootstrap", .choice(["auto", "manual"]), default: "auto",
+            "cluster.bootstrap", .choice(["alone", "auto", "manual"]), default: "alone",
             """
-            When empty nodes bootstrap a cluster. "auto": once all seeds are up. "manual": only after `martlet \
-            cluster init`, so nodes that have lost their data never form a new one. Joining is always automatic.
+            When empty nodes bootstrap a cluster without `martlet cluster init`. "alone": only a node without seeds \
+            does, so seeds that have lost their data never form a new cluster. "auto": also seeds, once all are up. \
+            "manual": never. Joining is always automatic.
             """)
-        isBootstrapManual = bootstrap == "manual"
+        isBootstrapManual = bootstrap == "manual" || (bootstrap == "alone" && !seeds.isEmpty)
         shardCount = table.declare(
             "cluster.shards", .integer(1...1024), default: 16,
             "Initial number of shards. Ignored after bootstrap.")

@@ -32,8 +32,8 @@ package struct NodeLimits: Equatable, Sendable {
         maxMemoryByteCount = table.declare(
             "limits.max-memory", .optionalByteCount(0...maximumLimit), default: nil,
             """
-            Data memory limit (Redis: maxmemory); 0: no limit. "auto": 75% of host or cgroup memory, leaving at \
-            least the entry caches plus 64 MB. At the limit, every shard with a replica here evicts keys or \
+            Data memory limit (Redis: maxmemory); 0: no limit. "auto": host or cgroup memory divided by 1.4, leaving at \
+            least 256 MB. At the limit, every shard with a replica here evicts keys or \
             refuses writes that need memory. For process overhead, see docs/capacity.md.
             """)
         evictionPolicy = table.declare(

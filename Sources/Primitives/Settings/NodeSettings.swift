@@ -171,16 +171,18 @@ package struct NodeSettings: Equatable, Sendable {
             """)
         replicaListen = table.declare(
             "listen.replica", .optionalListener, default: nil,
-            "The replica port: a read-only standalone port, which Sentinel clients see as a replica."
-        )
+            """
+            The replica port: a read-only standalone port, which Sentinel clients see as a replica. Unless it is set, \
+            listen.sentinel opens it one port above the standalone port.
+            """)
         peerListen = table.declare(
             "listen.peer", .listener, default: Address(host: "127.0.0.1", port: 17000),
             "Node-to-node traffic (TCP and UDP), encrypted with keys derived from cluster.secret.")
         adminListen = table.declare(
             "listen.admin", .listener, default: Address(host: "127.0.0.1", port: 7080),
             """
-            Admin HTTP port: the console, /livez, /readyz, /topology, /metrics, and POST /bootstrap, /removals, \
-            /departures and /recoveries for `martlet cluster`. Unauthenticated: keep it on loopback or behind a firewall.
+            Admin HTTP port, for the console and `martlet cluster`. Where clients need a password, so does every route \
+            but /livez, /readyz and /metrics. A non-loopback address requires security.password.
             """)
         metricsListen = table.declare(
             "listen.metrics", .optionalListener, default: nil,
@@ -267,11 +269,10 @@ package struct NodeSettings: Equatable, Sendable {
             least three heartbeats.
             """)
         let reads = table.declare(
-            "raft.reads", .choice(["lease", "quorum"]), default: "lease",
+            "raft.reads", .choice(["quorum", "lease"]), default: "quorum",
             """
-            How reads stay linearizable. "lease": a clock-based leader lease. "quorum": a round trip to a \
-            quorum (ReadIndex). Use "quorum" on VMs whose clock stops while they are paused, where a lease can \
-            briefly allow stale reads.
+            How reads stay linearizable. "quorum": a round trip to a quorum, shared by concurrent reads. "lease": a \
+            clock-based leader lease, which saves that round trip but serves stale reads after a VM pause.
             """)
         readsByQuorum = reads == "quorum"
         servesFollowerReads = table.declare(
