@@ -31,7 +31,7 @@ class Node:
                  "--listen.cluster", f"127.0.0.1:{port}", "--listen.plain", f"127.0.0.1:{port + 40}",
                  "--listen.admin", f"127.0.0.1:{port + 80}",
                  "--listen.peer", f"127.0.0.1:{port + 10000}", "--cluster.seeds", self.seeds,
-                 "--cluster.secret", "a secret for tests"],
+                 "--cluster.secret", "a secret for tests", "--cluster.bootstrap", "auto"],
                 stdout=log, stderr=log)
 
     def is_ready(self):

@@ -180,7 +180,7 @@ def strangers():
             log = running.enter_context(open(path / "serve.log", "ab"))
             process = subprocess.Popen(
                 [str(MARTLET), "serve", *ports(base), *SMALL_SEGMENTS, "--node.data-dir", str(path / str(base)),
-                 "--cluster.seeds", seeds, "--cluster.secret", "a secret of the nodes"],
+                 "--cluster.seeds", seeds, "--cluster.secret", "a secret of the nodes", "--cluster.bootstrap", "auto"],
                 stdout=log, stderr=log, stdin=subprocess.DEVNULL, preexec_fn=limited(DESCRIPTORS))
             running.callback(end_process, process)
             return process

@@ -83,8 +83,13 @@ def servers(count: int = 3) -> Iterator[list[Server]]:
                 server.stop()
 
 
-def flags(members: list[Server]) -> list[str]:
+def seed_flags(members: list[Server]) -> list[str]:
     return ["--cluster.seeds=" + ",".join(member.peer for member in members), f"--cluster.secret={SECRET}"]
+
+
+def flags(members: list[Server]) -> list[str]:
+    """Seeds that bootstrap without `martlet cluster init`."""
+    return [*seed_flags(members), "--cluster.bootstrap=auto"]
 
 
 @suite.test

@@ -490,7 +490,7 @@ def cluster(*options: str, counts_both: bool = False, has_proxy: bool = False, d
         clock = SlowClock(path)
         bases = free_base_port(), free_base_port()
         seeds = "--cluster.seeds", ",".join(f"127.0.0.1:{base + 10000}" for base in bases)
-        options += (*seeds, "--cluster.secret", "secret of the test", "--raft.election-timeout", "2s")
+        options += (*seeds, "--cluster.bootstrap", "auto", "--cluster.secret", "secret of the test", "--raft.election-timeout", "2s")
         if disabled:
             options += ("--rename-command", disabled, "")
         nodes = [stack.enter_context(node(path / str(base), clock, base, *options, is_counted=is_counted))

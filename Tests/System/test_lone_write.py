@@ -76,7 +76,7 @@ def test_a_lone_write_runs_few_instructions_on_few_pages():
     with harness.folder() as path, contextlib.ExitStack() as stack:
         clock, bases = SlowClock(path), [harness.free_base_port() for _ in range(3)]
         options = ("--cluster.seeds", ",".join(f"127.0.0.1:{base + 10000}" for base in bases), "--cluster.secret", "secret of the test",
-                   "--cluster.balance", "false", "--raft.election-timeout", "4s", "--journal.segment-size", "16mb")
+                   "--cluster.bootstrap", "auto", "--cluster.balance", "false", "--raft.election-timeout", "4s", "--journal.segment-size", "16mb")
         nodes = [stack.enter_context(node(path / str(base), clock, base, *options, durability="sync", profiler_options=ADDRESSES))
                  for base in bases]
         for each in nodes:

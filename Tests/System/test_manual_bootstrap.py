@@ -4,7 +4,7 @@ import subprocess
 import pytest
 
 from harness import MARTLET, wait_until
-from test_founding import SECRET, Server, flags, servers
+from test_founding import SECRET, Server, seed_flags, servers
 
 MANUAL = "--cluster.bootstrap=manual"
 
@@ -17,12 +17,12 @@ def init(node: Server, *options: str) -> subprocess.CompletedProcess[str]:
 def test_one_init_bootstraps_all_seeds() -> None:
     with servers() as nodes:
         first, second, third = nodes
-        first.start(MANUAL, *flags(nodes))
+        first.start(MANUAL, *seed_flags(nodes))
         first.wait_unready("no answer from")
         early = init(first, "--timeout=0")
         assert early.returncode == 69 and third.peer in early.stderr
         for node in (second, third):
-            node.start(MANUAL, *flags(nodes))
+            node.start(MANUAL, *seed_flags(nodes))
         for node in nodes:
             node.wait_unready("martlet cluster init")
         assert "bootstrapped cluster" in init(second).stdout
@@ -34,14 +34,14 @@ def test_one_init_bootstraps_all_seeds() -> None:
 
         # Joining needs no init.
         first.empty()
-        first.start(MANUAL, *flags(nodes))
+        first.start(MANUAL, *seed_flags(nodes))
         first.wait_unready("martlet cluster replace")
 
 
 @pytest.mark.parametrize("is_own_seed", [False, True])
 def test_emptied_first_node_accepts_no_write(is_own_seed: bool) -> None:
     with servers(1) as (node,):
-        settings = [MANUAL, *(flags([node]) if is_own_seed else [f"--cluster.secret={SECRET}"])]
+        settings = [MANUAL, *(seed_flags([node]) if is_own_seed else [f"--cluster.secret={SECRET}"])]
         node.start(*settings)
         assert init(node).returncode == 0
         node.stop()
@@ -57,7 +57,7 @@ def test_init_is_refused_while_old_peers_contact_the_node() -> None:
     with servers(2) as (first, second):
         settings = [MANUAL, f"--cluster.secret={SECRET}"]
         # An empty node that waits to join is no obstacle.
-        second.start(MANUAL, *flags([first]))
+        second.start(MANUAL, *seed_flags([first]))
         first.start(*settings)
         assert init(first).returncode == 0
         second.wait_ready()
@@ -74,7 +74,7 @@ def test_init_is_refused_while_old_peers_contact_the_node() -> None:
 def test_an_emptied_first_node_needs_init_once_an_old_peer_has_contacted_it() -> None:
     with servers(2) as (first, second):
         first.start(f"--cluster.secret={SECRET}")
-        second.start(*flags([first]))
+        second.start(*seed_flags([first]))
         second.wait_ready()
         first.process.kill()
         first.empty()

@@ -125,7 +125,7 @@ def test_file_variables_and_keys_point_to_the_file_prefix() -> None:
 
 def test_a_comment_stays_the_key_is_reported_and_can_be_rotated_out(serve: Serve) -> None:
     base = harness.free_base_port()
-    flags = [f"--cluster.seeds=127.0.0.1:{base + 10000},127.0.0.1:{base + 10001}", "--cluster.replicas=2"]
+    flags = [f"--cluster.seeds=127.0.0.1:{base + 10000},127.0.0.1:{base + 10001}", "--cluster.replicas=2", "--cluster.bootstrap=auto"]
     files = [Path("a"), Path("b")]
     for file in files:
         file.write_text(f"{COMMENT}\n")
@@ -294,7 +294,7 @@ def test_ipv6_listeners_form_a_cluster_by_dual_stack_names(serve: Serve, network
     base = harness.free_base_port()
     seeds = [f"dual.test:{base + 10000 + number}" for number in (0, 1)]
     nodes = [serve(f"--listen.peer=[{host}]:{base + 10000 + number}", f"--advertise.peer={seeds[number]}", "--cluster.replicas=2",
-                   f"--cluster.seeds={','.join(seeds)}", f"--cluster.secret={SECRET}", base=base + number, LD_PRELOAD=network)
+                   f"--cluster.seeds={','.join(seeds)}", "--cluster.bootstrap=auto", f"--cluster.secret={SECRET}", base=base + number, LD_PRELOAD=network)
              for number, host in enumerate(hosts)]
     for node in nodes:
         assert len(json.loads(node.ready().get("/topology")[1])["nodes"]) == 2

@@ -136,7 +136,7 @@ def test_one_node_disables_a_command_on_all_nodes_and_proxies(port):
     def line(number):
         first = port + number
         return (f"--dir={number} --port {first} --listen.cluster 127.0.0.1:{first + 40} --listen.admin 127.0.0.1:{first + 80} "
-                f"--listen.peer 127.0.0.1:{first + 10000} {shared} --cluster.secret {'x' * 32}")
+                f"--listen.peer 127.0.0.1:{first + 10000} {shared} --cluster.bootstrap auto --cluster.secret {'x' * 32}")
 
     with (running(line(0), until=""), running(line(1), until=""), running(f"{line(2)} {DISABLED}") as third,
           running(f"proxy {shared} --listen.plain 127.0.0.1:{port + 3}", until="proxy is ready")):

@@ -155,7 +155,7 @@ def test_a_restart_of_one_node_does_not_open_the_others(port):
         first = port + number
         seeds = ",".join(f"127.0.0.1:{port + 10000 + peer}" for peer in range(3))
         return (f"--dir={number} --port {first} --listen.cluster 127.0.0.1:{first + 40} --listen.admin 127.0.0.1:{first + 80} "
-                f"--listen.peer 127.0.0.1:{first + 10000} --cluster.seeds {seeds} --cluster.secret {'x' * 32} {access}")
+                f"--listen.peer 127.0.0.1:{first + 10000} --cluster.seeds {seeds} --cluster.bootstrap auto --cluster.secret {'x' * 32} {access}")
 
     user = "--user default on >s3cret ~* +@all"
     with running(line(0, user), until=""), running(line(1, user), until=""), first_client(port) as other:

@@ -41,7 +41,7 @@ def nodes():
     with harness.folder() as path, contextlib.ExitStack() as stack:
         for node, zone in zip(started.nodes, "abc", strict=True):
             flags = [f"node.data-dir={path / zone}", f"node.zone={zone}", f"cluster.seeds={seeds}", "cluster.secret=0123456789abcdef",
-                     "cluster.shards=2", "journal.segment-size=1mb", proxies.SECRET, f"listen.cluster=127.0.0.1:{node['plain_port'] + 40}",
+                     "cluster.bootstrap=auto", "cluster.shards=2", "journal.segment-size=1mb", proxies.SECRET, f"listen.cluster=127.0.0.1:{node['plain_port'] + 40}",
                      *(f"listen.{name}=127.0.0.1:{node[f'{name}_port']}" for name in ("plain", "admin", "peer"))]
             log = stack.enter_context(open(path / f"{zone}.log", "wb"))
             process = subprocess.Popen([MARTLET, "serve", *(f"--{flag}" for flag in flags)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)

@@ -127,7 +127,7 @@ def hanging_name() -> None:
         def start(name: str) -> Node:
             (path / name).mkdir(exist_ok=True)
             return stack.enter_context(Node(
-                path / name, "--cluster.secret", "a secret for tests", "--cluster.seeds", seeds,
+                path / name, "--cluster.secret", "a secret for tests", "--cluster.seeds", seeds, "--cluster.bootstrap", "auto",
                 f"--advertise.peer={name}.test:{bases[name] + 10000}", base=bases[name],
                 variables=fault("getaddrinfo", path="c.test", while_there=hangs)))
         nodes = {name: start(name) for name in names}

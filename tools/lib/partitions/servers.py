@@ -129,7 +129,7 @@ class Martlet:
                 program, "serve", "--insecure", "--node.name", f"node-{host.number}", "--node.data-dir", "data",
                 "--listen.cluster", f"{address}:{CLUSTER_PORT}", "--listen.plain", f"{address}:{PLAIN_PORT}",
                 "--listen.peer", f"{address}:{PEER_PORT}", "--listen.admin", f"127.0.0.1:{ADMIN_PORT}",
-                "--cluster.secret", SECRET, "--cluster.seeds", seeds,
+                "--cluster.secret", SECRET, "--cluster.seeds", seeds, "--cluster.bootstrap", "auto",
                 *(copies if moves_copies else ["--cluster.replicas", min(len(hosts), 7)]), "--durability", durability,
                 *(["--node.zone", zone_of(host.number)] if has_zones else []),
                 *(["--security.debug-commands=true"] if allows_debug else []),

@@ -106,7 +106,7 @@ class Martlet(Deployment):
             host.commands = [(f"node-{node}", [
                 MARTLET.resolve(), "serve", "--insecure", f"--node.name=node-{node}", "--node.data-dir=data",
                 *(f"--listen.{name}={address_of(node)}:{port}" for name, port in ports.items()),
-                f"--listen.admin=127.0.0.1:{ADMIN_PORT}", "--cluster.secret=0123456789abcdef",
+                f"--listen.admin=127.0.0.1:{ADMIN_PORT}", "--cluster.secret=0123456789abcdef", "--cluster.bootstrap=auto",
                 "--cluster.seeds=" + ",".join(f"{address_of(seed)}:{PEER_PORT}" for seed in NODES)])]
 
     def _can_fail_over(self, views: Sequence[dict[str, Any]]) -> bool:

@@ -26,7 +26,7 @@ def start(hosts: Hosts, nodes: Iterable[int], seeds: Sequence[int] = (1, 2, 3), 
     for node in nodes:
         address = address_of(node)
         options = {"node.name": f"node-{node}", "node.zone": zone_of(node), "node.data-dir": "data", "cluster.secret": "0123456789abcdef",
-                   "cluster.seeds": ",".join(f"{address_of(seed)}:{PEER_PORT}" for seed in seeds),
+                   "cluster.seeds": ",".join(f"{address_of(seed)}:{PEER_PORT}" for seed in seeds), "cluster.bootstrap": "auto",
                    "listen.cluster": f"{address}:{CLUSTER_PORT}", "listen.plain": f"{address}:{PLAIN_PORT}",
                    "listen.peer": f"{address}:{PEER_PORT}", "listen.admin": f"127.0.0.1:{ADMIN_PORT}", **(settings or {})}
         hosts.start(node, harness.MARTLET.resolve(), "serve", "--insecure", *(f"--{key}={value}" for key, value in options.items()))
