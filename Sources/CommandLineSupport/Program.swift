@@ -5,7 +5,7 @@ import Glibc
 
 /// The version, the start and the exit of `martlet` and `martlet-testkit`.
 package enum Program {
-    package static let version = "0.5.0"
+    package static let version = "0.6.0"
     package static let commit = unsafe String(cString: martlet_commit())
     package static let versionAndCommit = "\(version) (commit \(commit))"
 

@@ -101,7 +101,7 @@ package struct LoopSettings: Sendable {
     /// A clock that measures how long commands take, in nanoseconds; nothing else depends on it. `nil`: they
     /// are counted and not timed.
     package var stopwatch: (@Sendable () -> UInt64)?
-    package var serverVersion = "0.5.0"
+    package var serverVersion = "0.6.0"
     package var serverCommit = "unknown"
     /// What `INFO` says of the process and its machine; `nil`: nothing.
     package var host: HostFacts?

@@ -52,7 +52,7 @@ package struct NodeConfiguration: Sendable {
     var promiseLimitMilliseconds = Int.max
     /// If it is set, the limit of memory follows from it, whatever ``settings`` says.
     package var availableMemory: AvailableMemory?
-    package var serverVersion = "0.5.0"
+    package var serverVersion = "0.6.0"
     package var serverCommit = "unknown"
 
     /// Whether SIGTERM and SIGINT stop the node cleanly.

@@ -6,4 +6,4 @@ resources: [services.yaml, disruption.yaml, rollout.yaml, statefulset.yaml]
 images:
   - name: martlet
     newName: martlet
-    newTag: 0.5.0
+    newTag: 0.6.0
