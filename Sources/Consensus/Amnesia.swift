@@ -23,6 +23,8 @@ import Primitives
 ///
 /// A replica of a `sync` node can lack only periodic entries, and those must not keep the shard's other databases unavailable. Its
 /// vote is therefore marked only for ``RaftSettings/periodicAmnesiaMilliseconds``, in which the other voters can return.
+///
+/// An *unconfirmed* replica may have been rolled back, terms and votes included. It is treated alike, unless its host confirms the data.
 struct Amnesia: Sendable {
     /// Names this start of the replica to the leader; never 0.
     let nonce: UInt64
@@ -34,13 +36,29 @@ struct Amnesia: Sendable {
     var mayLackPeriodicEntries = false
     /// When its vote counts again; `nil` if it may lack any entry.
     private let deadline: Instant?
-    private(set) var marksVotes = true
+    private var isSuspect = true
+    private(set) var isUnconfirmed = false
+    /// Whether the replica has no other reason for its amnesia.
+    private(set) var isOnlyUnconfirmed = false
 
-    init(nonce: UInt64, marksVotesUntil deadline: Instant? = nil) {
-        (self.nonce, self.deadline) = (nonce, deadline)
+    var marksVotes: Bool { isSuspect || isUnconfirmed }
+
+    /// Fails if the replica has forgotten nothing.
+    init?(
+        _ recovered: RaftGroup.Recovered, periodicDeadline: Instant,
+        generator: inout SeededGenerator
+    ) {
+        let hasLoss = recovered.isAmnesiac || recovered.mayLackPeriodicEntries
+        guard hasLoss || recovered.isUnconfirmed else { return nil }
+        nonce = generator.next() | 1
+        deadline = recovered.isAmnesiac ? nil : periodicDeadline
+        mayLackPeriodicEntries = recovered.mayLackPeriodicEntries
+        (isUnconfirmed, isOnlyUnconfirmed) = (recovered.isUnconfirmed, !hasLoss)
     }
 
+    mutating func confirm() { isUnconfirmed = false }
+
     mutating func tick(now: Instant) {
-        if let deadline, now >= deadline { marksVotes = false }
+        if let deadline, now >= deadline { isSuspect = false }
     }
 }

@@ -30,6 +30,8 @@ struct Progress: Sendable {
     var probeRound: UInt64?
     /// ``match`` at the heartbeat answered last: appends may be lost if it has not moved since.
     var matchAtHeartbeat = LogIndex.zero
+    /// Whether its last heartbeat response confirmed less than it has acknowledged.
+    var hasRestarted = false
     /// When to ask for a snapshot once more, in the snapshot state.
     var snapshotRetry = Instant.distantFuture
     private(set) var session: UInt32
@@ -84,6 +86,13 @@ struct Progress: Sendable {
         state = .snapshot
         snapshotRetry = retry
         clearInflight()
+    }
+
+    /// Whether the member refuses to build on its last acknowledged entry, as after a rollback of its disk. A delayed rejection can
+    /// look the same, and then costs a probe.
+    func hasLostEntries(rejecting previous: LogIndex) -> Bool {
+        guard previous == match, next.previous == match, match > .zero else { return false }
+        return state == .probe || state == .replicate && hasRestarted
     }
 
     /// Forgets everything that the member has acknowledged, because it may have lost it.

@@ -49,8 +49,11 @@ extension RaftGroup {
             endAmnesiaIfCaughtUp(into: &effects)
             notePeerApplied(message, now: now)
             if sleeps(after: heartbeat, in: message, into: &effects) { return }
+            // Even a complete log needs an append, which opens the session.
+            let lacksSession = isUnconfirmed && amnesia?.commitIndex == nil
             let body = RaftMessage.Body.heartbeatResponse(
-                round: heartbeat.round, matched: matchedIndex, impairment: impairment,
+                round: heartbeat.round, matched: lacksSession ? .zero : matchedIndex,
+                impairment: impairment,
                 memoryLeft: memoryLeft)
             var response = self.message(body, to: message.from, term: term)
             response.promiseMilliseconds = UInt16(
@@ -224,6 +227,11 @@ extension RaftGroup {
         return RaftMessage.Rejection(
             previousIndex: previous, hintIndex: hint.index, hintTerm: hint.term, session: 0,
             nonce: 0)
+    }
+
+    /// The host has learned that the replica was not rolled back.
+    package mutating func confirmData() {
+        if amnesia?.isOnlyUnconfirmed == true { amnesia = nil } else { amnesia?.confirm() }
     }
 
     /// See ``Amnesia`` for why this is enough.

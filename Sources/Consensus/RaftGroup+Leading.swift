@@ -173,6 +173,9 @@ extension RaftGroup {
             guard rejection.nonce != followers[position].nonce else { return }
             followers[position].startSession(
                 nonce: rejection.nonce, next: min(agreed, log.lastIndex).next)
+        } else if followers[position].hasLostEntries(rejecting: rejection.previousIndex) {
+            followers[position].startSession(
+                nonce: followers[position].nonce, next: min(agreed, log.lastIndex).next)
         } else {
             let rejected = rejection.previousIndex
             switch followers[position].state {
@@ -214,6 +217,7 @@ extension RaftGroup {
             sendAppend(to: position, isProbe: true, now: now, into: &effects)
         case .replicate:
             let hasRestarted = matched < min(followers[position].match, commitIndex)
+            followers[position].hasRestarted = hasRestarted
             guard isStuck && followers[position].match < log.lastIndex || hasRestarted else {
                 return
             }

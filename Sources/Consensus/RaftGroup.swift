@@ -24,13 +24,16 @@ package struct RaftGroup: Sendable {
         package var isAmnesiac: Bool
         /// The same for periodic entries alone.
         package var mayLackPeriodicEntries: Bool
+        /// The replica is amnesiac until ``RaftGroup/confirmData()``.
+        package var isUnconfirmed: Bool
 
         package init(
             hardState: HardState, snapshot: SnapshotMetadata?,
             initialConfiguration: Configuration, entries: [LogEntry], unloadedCount: Int = 0,
             clock: PersistedClock?,
-            isAmnesiac: Bool, mayLackPeriodicEntries: Bool = false
+            isAmnesiac: Bool, mayLackPeriodicEntries: Bool = false, isUnconfirmed: Bool = false
         ) {
+            self.isUnconfirmed = isUnconfirmed
             self.hardState = hardState
             self.snapshot = snapshot
             self.initialConfiguration = initialConfiguration
@@ -179,12 +182,10 @@ package struct RaftGroup: Sendable {
         }
         member = configurations.latest.member(replica) ?? member
         durability = DurabilityTracker(durableIndex: log.lastIndex)
-        if recovered.isAmnesiac || recovered.mayLackPeriodicEntries {
-            let deadline = now.boot.advanced(milliseconds: settings.periodicAmnesiaMilliseconds)
-            amnesia = Amnesia(
-                nonce: generator.next() | 1, marksVotesUntil: recovered.isAmnesiac ? nil : deadline)
-            amnesia?.mayLackPeriodicEntries = recovered.mayLackPeriodicEntries
-        }
+        amnesia = Amnesia(
+            recovered,
+            periodicDeadline: now.boot.advanced(milliseconds: settings.periodicAmnesiaMilliseconds),
+            generator: &generator)
         clock = ShardClock(
             recovered: recovered.clock, lastStamp: log.lastStamp, bootID: bootID, now: now)
         lastTick = now.boot
@@ -213,6 +214,7 @@ package struct RaftGroup: Sendable {
     package var firstIndex: LogIndex { log.firstIndex }
     package var isTransferring: Bool { transfer != nil }
     package var isAmnesiac: Bool { amnesia != nil }
+    package var isUnconfirmed: Bool { amnesia?.isUnconfirmed == true }
     /// Whether its vote counts only if all voters agree.
     package var marksVotes: Bool { amnesia?.marksVotes == true }
     package var hasCommittedOwnTerm: Bool { role == .leader && commitIndex >= readFloor }

@@ -1,3 +1,4 @@
+import NodeProtocol
 package import Primitives
 package import Topology
 
@@ -28,16 +29,22 @@ extension ControlPlaneCore {
     /// - Parameters:
     ///   - node: The other node.
     ///   - starts: What its data directory has kept of its starts, the present one included.
+    ///   - featureVersion: The highest that it knows.
     ///   - now: The time.
     ///   - effects: Receives what must be done.
     /// - Returns: Whether the link may be used.
     package mutating func admit(
-        _ node: NodeID, starts: StartHistory, now: Moment, into effects: inout [ControlPlaneEffect]
+        _ node: NodeID, starts: StartHistory, featureVersion: UInt16 = FeatureVersion.first,
+        now: Moment, into effects: inout [ControlPlaneEffect]
     ) -> Admission {
         let known = bootstrap.identity.peers[node]
+        // A process that began on probation is safe on a stale data directory, and Raft repairs it.
+        let repairsItself =
+            rollbackGuard != nil && featureVersion >= FeatureVersion.livenessReports
+            && known?.isSameProcess(as: starts.latest) == false
         if let reason = admission.objection(
-            to: node, starts, known: known, peerCount: peers.links.count, now: now.boot),
-            settings.fault != .oldCopyAdmitted
+            to: node, starts, known: repairsItself ? nil : known, peerCount: peers.links.count,
+            now: now.boot)
         {
             let isNews = admission.refuse(node, starts.latest, because: reason, now: now.boot)
             if isNews, reason != .otherProcess, let text = text(ofRefused: node, reason) {

@@ -71,6 +71,7 @@ extension ControlPlaneCore {
         }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
+        all += probationWarnings(now: now.boot)
         all += laggingNodes.copies.map { node in
             ClusterWarning(
                 .copiedDataDirectory,

@@ -54,6 +54,9 @@ package struct ControlPlaneCore: ~Copyable {
     package var directory: DirectoryMeasures?
     /// Set by the shell while it warns that the data directory is a copy which has not caught up.
     package var isOnCopyProbation = false
+    var rollbackGuard: RollbackGuard?
+    /// The event loops that are still on probation.
+    var probationLoopCount: Int
     var nextComparisonAt: Instant
     /// When the shards whose elections this node defers are worked out again.
     var nextDeferralAt = Instant.zero
@@ -115,6 +118,10 @@ package struct ControlPlaneCore: ~Copyable {
             startIncarnation: UInt64(max(0, now.wallMilliseconds)), seeds: settings.cluster.seeds,
             settings: settings.gossip, seed: generator.next(), processSeed: processSeed,
             now: now.boot)
+        rollbackGuard = settings.liveness.map {
+            RollbackGuard(record: $0, isInDoubt: settings.startDoubt != nil)
+        }
+        probationLoopCount = settings.startDoubt == nil ? 0 : settings.loopCount
         process = processSeed
         startedAt = now.boot
         nextReportAt = now.boot
@@ -184,6 +191,7 @@ package struct ControlPlaneCore: ~Copyable {
         watchIsolation(now: now.boot, into: &effects)
         watchMaster(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
+        watchLiveness(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
     }
 
@@ -249,6 +257,7 @@ package struct ControlPlaneCore: ~Copyable {
         }
         isolationWatch.heard(from: node, now: now.boot)
         masterWatch.noteAlive(node)
+        rollbackGuard?.notePeerHeard()
         switch message {
         case .gossip(let packet):
             var news: [GossipEffect] = []
@@ -283,6 +292,7 @@ package struct ControlPlaneCore: ~Copyable {
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
+        case .liveness(let report): receive(report, from: node, now: now.boot, into: &effects)
         case .question(let number): peers.send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
         case .condition(
@@ -317,6 +327,7 @@ package struct ControlPlaneCore: ~Copyable {
             acknowledgeChanges(since: former, into: &effects)
             (proposals.replicasRestUntil, proposals.leadersRestUntil) = (.zero, .zero)
             repeatedReports.forget(state.removedNodes)
+            rollbackGuard?.forget(state.removedNodes)
             peers.requestSurvey()
             followMaster(into: &effects)
             if state.nodes[nodeID] != nil {
@@ -334,6 +345,7 @@ package struct ControlPlaneCore: ~Copyable {
         case .contradiction(let node, let text): contradicted(by: node, text, into: &effects)
         case .raftDatagram(let node, let body):
             return send(raftMessages: body, to: node, into: &effects)
+        case .probationEnded: noteProbationEnded(now: now, into: &effects)
         case .formerPeers(let addresses): gossip.add(seeds: addresses, now: now.boot)
         case .formerMetadata(let state): formerMetadata = state
         case .condition(let diskMilliseconds, let memory):
@@ -364,7 +376,7 @@ package struct ControlPlaneCore: ~Copyable {
             .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
             .continueApplying,
             .continueInBackground,
-            .parametersChanged, .parametersRefused, .isolation, .usersAreCurrent:
+            .parametersChanged, .parametersRefused, .isolation, .vouched, .usersAreCurrent:
             preconditionFailure("a loop posted \(message) to the home")
         }
         leadMetadata(now: now.boot, into: &effects)
@@ -379,6 +391,7 @@ package struct ControlPlaneCore: ~Copyable {
         admission.noteAccepted()
         peers.requestSurvey()
         distanceWatch.reportSoon()
+        greetWitness(node, now: now.boot, into: &effects)
         // It may have started again, with other settings.
         learn(loopPorts: [], of: node, now: now.boot, into: &effects)
         tellLoopPorts(to: node, into: &effects)

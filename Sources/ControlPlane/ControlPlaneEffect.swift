@@ -14,6 +14,8 @@ package enum ControlPlaneEffect: Sendable {
     /// Replace the identity file durably and atomically, then call
     /// ``ControlPlaneCore/identityPersisted(now:into:)``. Completions come in order.
     case persistIdentity([UInt8])
+    /// Write to the file of the ``LivenessRecord`` durably, then call ``ControlPlaneCore/livenessPersisted(isDurable:now:into:)``.
+    case persistLiveness(offset: Int, [UInt8])
     case post(CoreMessage, to: CoreID)
     case log(LogLevel, String)
     case stop(StopReason)

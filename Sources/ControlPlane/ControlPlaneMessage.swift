@@ -53,6 +53,8 @@ package enum ControlPlaneMessage: Equatable, Sendable {
     case sameReports(UInt32)
     /// The answer to that if the receiver doesn't have them.
     case reportsWanted
+    /// Needs ``FeatureVersion/livenessReports``.
+    case liveness(LivenessReport)
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -78,6 +80,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case distances = 49
         case sameReports = 50
         case reportsWanted = 51
+        case liveness = 56
     }
 
     private var kind: Kind {
@@ -104,6 +107,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .distances: .distances
         case .sameReports: .sameReports
         case .reportsWanted: .reportsWanted
+        case .liveness: .liveness
         }
     }
 
@@ -129,6 +133,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .propose(let command): bytes += command.encode()
         case .removed, .reportsWanted, .masterHeartbeat: break
         case .sameReports(let checksum): bytes.append(littleEndian: checksum)
+        case .liveness(let report): report.encode(into: &bytes)
         case .labels(let labels): labels.encode(into: &bytes)
         case .distances(let roundTrips):
             bytes.append(littleEndian: UInt32(roundTrips.count))
@@ -206,6 +211,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .removed: self = .removed
         case .sameReports: self = .sameReports(try reader.read(UInt32.self, "checksum"))
         case .reportsWanted: self = .reportsWanted
+        case .liveness: self = .liveness(try LivenessReport(reading: &reader))
         case .masterHeartbeat: self = .masterHeartbeat
         case .labels: self = .labels(try NodeLabels(reading: &reader))
         case .distances:

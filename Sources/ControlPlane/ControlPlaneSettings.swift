@@ -12,6 +12,10 @@ package struct ControlPlaneSettings: Sendable {
     package var mayHaveLostData = false
     /// The path of the node's data directory, for people; `nil` where there is none.
     package var dataDirectory: String?
+    /// As the data directory has it; `nil` if the shell keeps none, and the node neither reports its liveness nor vouches.
+    package var liveness: LivenessRecord?
+    /// The same as the event loops'.
+    package var startDoubt: StartDoubt?
     /// Where other machines reach this node.
     package var addresses: AdvertisedAddresses
     /// If it isn't 0, the shards are made once so many nodes have joined, and lie on all of them. So the simulator makes a

@@ -12,6 +12,14 @@ struct LaggingNodes: Sendable {
     /// Also of nodes that are only building new replicas, and so don't count as lagging.
     private var progresses = SortedMap<NodeID, (progress: CatchUpProgress, at: Instant)>()
     private var copyReports = SortedMap<NodeID, Instant>()
+    private var unconfirmedReports = SortedMap<NodeID, Instant>()
+
+    /// Peers whose probation keeps a group without a leader.
+    var unconfirmed: [NodeID] { unconfirmedReports.keys }
+
+    mutating func note(_ node: NodeID, isUnconfirmed: Bool, now: Instant) {
+        unconfirmedReports[node] = isUnconfirmed ? now : nil
+    }
 
     /// Peers that run on a copied data directory and have not caught up.
     var copies: [NodeID] { copyReports.keys }
@@ -29,6 +37,7 @@ struct LaggingNodes: Sendable {
     /// Forgets nodes that have gone silent.
     mutating func expire(now: Instant) {
         copyReports.removeAll { now.milliseconds(since: $1) >= Self.staleMilliseconds }
+        unconfirmedReports.removeAll { now.milliseconds(since: $1) >= Self.staleMilliseconds }
         progresses.removeAll { now.milliseconds(since: $1.at) >= Self.staleMilliseconds }
         reports.removeAll { _, report in
             now.milliseconds(since: report.at) >= Self.staleMilliseconds

@@ -31,6 +31,7 @@ package enum ProblemCode: String, Sendable {
     case replicaQuarantined = "replica-quarantined"
     case staleDataDirectory = "stale-data-directory"
     case copiedDataDirectory = "copied-data-directory"
+    case unconfirmedDataDirectory = "unconfirmed-data-directory"
     case nodeRefused = "node-refused"
     case logConflict = "log-conflict"
 

@@ -95,6 +95,16 @@ struct BatchReader {
         return header
     }
 
+    /// Whether a corrupt or torn header of this segment is at `place`. Leftovers of an earlier use have another ID and sequence number.
+    func hasInvalidHeader(at place: Int) -> Bool {
+        guard place >= 0, bytes.count - place >= BatchHeader.byteCount,
+            BatchHeader(copyAt: place, of: bytes) == nil
+        else { return false }
+        return load(UInt64.self, bytes, place + 16) == segmentID
+            || load(UInt32.self, bytes, place) == BatchHeader.magic
+                && load(UInt64.self, bytes, place + 8) == sequence
+    }
+
     /// Intact headers of this segment after `offset`, whatever lies between.
     func headers(after offset: Int) -> [BatchHeader] {
         Self.headers(in: bytes, from: offset + 8, sequence: sequence)

@@ -39,6 +39,8 @@ struct Replay {
     /// The last batch that counts.
     private(set) var lastHeader: BatchHeader?
     private(set) var endsWithCleanStop = false
+    /// Whether an invalid write follows that batch. It may be torn, or corrupt and acknowledged.
+    private(set) var mayLackLastWrite = false
     /// Where the last segment that was read ends.
     private(set) var end = 0
     /// What was read of that segment and no later batch proves to be on disk.
@@ -150,8 +152,13 @@ struct Replay {
         at offset: Int, _ corruption: BatchReader.Corruption, _ reader: BatchReader,
         hasLaterBatches: Bool
     ) {
+        let slots = OverlapSlots(segmentByteCount: reader.bytes.count)
+        mayLackLastWrite = [offset, slots.offset(ofSlot: 0), slots.offset(ofSlot: 1)].contains {
+            reader.hasInvalidHeader(at: $0)
+        }
         // The remains of an earlier use of the file are no sign of a write.
         guard reader.header(at: offset) != nil || hasLaterBatches else { return }
+        mayLackLastWrite = true
         endsWithCleanStop = false
         report.cut = RecoveryReport.Cut(
             file: .segment(reader.sequence), offset: offset, what: corruption.what,

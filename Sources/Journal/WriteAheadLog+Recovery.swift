@@ -11,6 +11,8 @@ extension WriteAheadLog {
         package var mayHaveLostGroups: Bool
         /// Whether the last thing that the WAL holds is ``WALRecord/cleanStop``.
         package var wasCleanStop: Bool
+        /// Whether an invalid last write was dropped. A torn one can't be told from a corrupt one that was acknowledged.
+        package var mayLackLastWrite = false
     }
 
     /// Reads a WAL's directory; an empty one is a new WAL.
@@ -60,6 +62,16 @@ extension WriteAheadLog {
                 settings: settings, bootID: bootID, seed: seed, now: now)
         }
     }
+
+    /// Records with the first flush that all replicas may have lost what they acknowledged.
+    package mutating func declareAmnesia() {
+        precondition(lastFlush == 0, "the first checkpoint is written already")
+        for place in groups.values.indices where groups.values[place].state.quarantine == nil {
+            groups[valueAt: place].state.isAmnesiac = true
+        }
+    }
+
+    package func isAmnesiac(_ group: GroupID) -> Bool { groups[group]?.state.isAmnesiac == true }
 
     private static func read<Disk: WALDisk>(
         _ names: [WALFile], on disk: Disk, _ segments: inout SegmentFiles<Disk>,
@@ -207,7 +219,7 @@ private struct Findings {
             wal: WriteAheadLog(
                 start, settings: settings, bootID: bootID, generator: generator, now: now),
             groups: recovered, report: report, mayHaveLostGroups: report.mayHaveLostGroups,
-            wasCleanStop: replay.endsWithCleanStop)
+            wasCleanStop: replay.endsWithCleanStop, mayLackLastWrite: replay.mayLackLastWrite)
     }
 
     /// Why the group, as it was read, can't be trusted.

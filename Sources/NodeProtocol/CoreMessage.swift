@@ -48,6 +48,8 @@ package enum CoreMessage: Sendable {
     case isolation(Isolation?)
     /// The metadata has caught up with its leader, for the first time since the start.
     case usersAreCurrent(ClusterMetadata)
+    /// A peer confirms that the data directory was not rolled back.
+    case vouched
     /// The change that the loop asked for is made: the metadata has it from this epoch on. `count` is the reply, if not `OK`.
     case parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?)
     /// The change was not made, or may not have been.
@@ -73,6 +75,8 @@ package enum CoreMessage: Sendable {
     case formerPeers([Address])
     /// The metadata with all that this node's log holds, committed or not; sent once, when the loop starts.
     case formerMetadata(ClusterMetadata)
+    /// The loop's replicas are confirmed, or have caught up; sent once, after a start with a ``StartDoubt``.
+    case probationEnded
     /// The node has broken a rule of Raft, and its message was ignored.
     case contradiction(NodeID, String)
     /// About how many milliseconds the disk takes to make something durable, and what the loop's data takes in memory;

@@ -30,8 +30,8 @@ package struct LoopSettings: Sendable {
     }
     /// Empty on a node.
     package var lossyChannels = LossyChannels([])
-    /// Whether the process started on a copy of its data directory.
-    package var isDataCopied = false
+    /// `nil` if the node has never had a peer.
+    package var startDoubt: StartDoubt?
     /// Requests that are longer than two parts of this size reach the log in parts, and replies that are longer than one
     /// reach other nodes so.
     package var partByteCount = 128 << 10

@@ -1,7 +1,9 @@
 /// Bugs of the loop core that the simulator must be able to find.
 package enum NodeFault: String, CaseIterable, Sendable {
-    /// A node is let in though its data directory is an old copy.
-    case oldCopyAdmitted
+    /// A restarted node trusts its data directory without a peer's word.
+    case rollbackTrusted
+    /// A node votes as usual after it has dropped an invalid last write of its WAL.
+    case droppedTailTrusted
     /// "Not done" is answered for an entry whose fate is open.
     case notDoneForCommitted
     /// A read is served at once though its connection's own write is not applied yet.

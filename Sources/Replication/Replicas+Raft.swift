@@ -71,9 +71,10 @@ extension Replicas {
                 initialConfiguration: recovered.initialConfiguration, entries: recovered.entries,
                 unloadedCount: recovered.deferred.indexes.upperBound
                     - recovered.deferred.indexes.lowerBound, clock: recovered.clock,
-                isAmnesiac: recovered.isAmnesiac && hasAmnesia || services.mayBeStale,
+                isAmnesiac: wal.isAmnesiac(recovered.group) && hasAmnesia,
                 mayLackPeriodicEntries: recovered.mayLackPeriodicEntries
-                    && services.settings.fault != .periodicEntriesWithoutAmnesia),
+                    && services.settings.fault != .periodicEntriesWithoutAmnesia,
+                isUnconfirmed: services.probation.isActive),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         let stamp =
@@ -145,7 +146,8 @@ extension Replicas {
             group: group, replica: replica,
             recovered: RaftGroup.Recovered(
                 hardState: HardState(), snapshot: nil, initialConfiguration: configuration,
-                entries: [], clock: nil, isAmnesiac: services.mayBeStale),
+                entries: [], clock: nil, isAmnesiac: false,
+                isUnconfirmed: services.probation.isActive),
             settings: services.settings.raft, seed: services.generator.next(), bootID: bootID,
             now: now)
         add(

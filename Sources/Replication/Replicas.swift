@@ -113,6 +113,7 @@ package struct Replicas: ~Copyable {
         wal = recovery.wal
         snapshots = SnapshotManager(services.settings)
         logLoader = LogLoader(cacheByteCount: services.settings.limits.entryCacheByteCount)
+        distrustTail(of: recovery, using: &services)
         for group in recovery.groups { try host(group, disk: disk, now: now, using: &services) }
         for line in recovery.report.lines where services.settings.proxyListener == nil {
             services.outbox.log(.info, line)
@@ -298,6 +299,11 @@ package struct Replicas: ~Copyable {
         case .snapshotChunk:
             let decoded = try SnapshotFrame(decoding: frame.body)
             if handOn(frame, from: node, ifElsewhere: decoded.group, using: &services) { return }
+            if services.probation.isActive,
+                isEmbargoed(decoded.group, from: node, now: now, using: &services)
+            {
+                return
+            }
             receive(decoded, from: node, now: now, using: &services)
         case .stateReport:
             let report = try StateReport(decoding: frame.body)
@@ -343,6 +349,10 @@ package struct Replicas: ~Copyable {
             let loop = services.cluster.loop(of: message.group)
             if loop != services.settings.loopIndex {
                 message.encodeSized(into: &elsewhere[loop, default: []])
+            } else if services.probation.isActive,
+                isEmbargoed(message.group, from: node, now: now, using: &services)
+            {
+                continue
             } else if let index = shardIndexes[message.group],
                 shards[index].replica == message.to.replica,
                 !hasNoRoom(for: message, index, using: services)

@@ -18,6 +18,7 @@ final class ControlPlaneShell {
     private var reconciler: MetadataReconciler?
     private var copyWatch: CopyWatch?
     private var identityDisk: DiskThread<[UInt8], DiskOutcome>?
+    private var livenessDisk: DiskThread<(offset: Int, bytes: [UInt8]), String?>?
     /// The last contents of the identity file that the core wants written.
     private var identity: [UInt8] = []
     /// Writes of it for which there was no room; a later one has all that they had.
@@ -52,10 +53,25 @@ final class ControlPlaneShell {
             completed: { [unowned self] outcomes in
                 for outcome in outcomes { identityWritten(outcome) }
             })
+        let liveness = LivenessFile(directory: shell.context.directory.path)
+        livenessDisk = try DiskThread(
+            name: "liveness", loop: shell.loop,
+            perform: { write in
+                do throws(SystemError) {
+                    try liveness.write(write.bytes, at: write.offset)
+                    return nil
+                } catch {
+                    return error.reason
+                }
+            },
+            completed: { [unowned self] failures in
+                for failure in failures { livenessWritten(failure: failure) }
+            })
     }
 
     func finish() {
         identityDisk?.finish()
+        livenessDisk?.finish()
         copyWatch?.finish()
     }
 
@@ -85,7 +101,7 @@ final class ControlPlaneShell {
     }
 
     func tick(now: Moment) {
-        copyWatch?.tick(now: now.boot)
+        copyWatch?.tick(isOnProbation: core.isOnProbation, now: now.boot)
         core.isOnCopyProbation = copyWatch?.warning != nil
         if skippedWriteCount > 0, identityDisk?.outstandingCount == 0 {
             skippedWriteCount -= 1
@@ -152,7 +168,9 @@ final class ControlPlaneShell {
     }
 
     func admit(_ peer: LinkIdentity, now: Moment) -> Admission {
-        let admission = core.admit(peer.node, starts: peer.starts, now: now, into: &effects)
+        let admission = core.admit(
+            peer.node, starts: peer.starts, featureVersion: peer.featureVersions.upperBound,
+            now: now, into: &effects)
         if admission == .admitted, peer.passwordMark != 0 {
             let own = shell.secrets.map {
                 $0.mark(ofPassword: shell.context.configuration.settings.passwordBytes)
@@ -195,6 +213,13 @@ final class ControlPlaneShell {
     func beginLeaving(now: Moment) { core.beginLeaving(now: now, into: &effects) }
 
     var isLeaving: Bool { core.isLeaving }
+
+    /// A failed write is repeated at the next beat.
+    private func livenessWritten(failure: String?) {
+        let now = SystemClock.now()
+        if let failure { shell.linkFailed("the liveness file", failure, now: now.boot) }
+        core.livenessPersisted(isDurable: failure == nil, now: now, into: &effects)
+    }
 
     private func identityWritten(_ outcome: DiskOutcome) {
         switch outcome {
@@ -274,8 +299,7 @@ final class ControlPlaneShell {
         case .persistIdentity(let bytes):
             identity = bytes
             identityDisk?.submit(bytes)
-        // Datagrams would bypass the embargo on links.
-        case .post(.raftDatagram, _) where shell.context.directory.probation.isActive: break
+        case .persistLiveness(let offset, let bytes): livenessDisk?.submit((offset, bytes))
         case .post(let message, .loop(ProxyHost.loopNumber)): proxies.relay(message, into: &effects)
         case .post(.parametersChanged(MetadataReconciler.ticket, _, _), .loop(0)):
             reconciler?.committed()

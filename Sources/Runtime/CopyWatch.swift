@@ -1,8 +1,9 @@
 import ControlPlane
 import EventLoop
+import NodeProtocol
 import Primitives
 
-/// Renews the ``CopyMarker`` every minute, except during ``CopyProbation``, which it reports instead. Confined to loop 0.
+/// Renews the ``CopyMarker`` every minute, except during a copy's probation, which it reports instead. Confined to loop 0.
 final class CopyWatch {
     private static let renewalMilliseconds = 60_000
     /// Probation normally ends sooner.
@@ -22,7 +23,7 @@ final class CopyWatch {
         let marker = CopyMarker(directory: context.directory.path)
         self.context = context
         self.marker = marker
-        isMarkerCopied = context.directory.probation.isCopy
+        isMarkerCopied = context.directory.startDoubt == .copy
         warningAt = now.advanced(milliseconds: Self.warningMilliseconds)
         renewalAt = now
         if isMarkerCopied {
@@ -49,8 +50,8 @@ final class CopyWatch {
 
     func finish() { disk.finish() }
 
-    func tick(now: Instant) {
-        guard !context.directory.probation.isActive else {
+    func tick(isOnProbation: Bool, now: Instant) {
+        guard !(isMarkerCopied && isOnProbation) else {
             if warning == nil, now >= warningAt { warn() }
             return
         }

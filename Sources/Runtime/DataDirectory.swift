@@ -1,7 +1,9 @@
 import EventLoop
 import Glibc
 import Journal
+import NodeProtocol
 import Primitives
+import Topology
 
 /// A node's data directory, which no other process uses while this object lives. ``NodeFiles`` must list every file.
 ///
@@ -11,6 +13,7 @@ import Primitives
 /// identity         the control plane's
 /// election-timeout see ``PromiseFile``
 /// copy-marker      see ``CopyMarker``
+/// liveness         see ``LivenessFile``
 /// declared         see ``MetadataReconciler``
 /// commit-marks     see ``Archive``
 /// history-start    see ``HistoryStart``
@@ -28,7 +31,7 @@ final class DataDirectory: Sendable {
     let walCount: Int
     /// What the identity file held; `nil` in a new directory.
     let identity: [UInt8]?
-    let probation: CopyProbation
+    let startDoubt: StartDoubt?
     private let lock: LockFile
 
     var identityPath: String { path + "/identity" }
@@ -57,7 +60,8 @@ final class DataDirectory: Sendable {
             throw .directoryUnusable(path: path, error)
         }
         self.walCount = try Self.readLayout(path, walCount: walCount)
-        probation = CopyProbation(isCopy: isCopy, loopCount: self.walCount)
+        let known = identity.flatMap { try? NodeIdentity(decoding: $0, clusterName: nil) }
+        startDoubt = isCopy ? .copy : known?.mayHavePeers == true ? .restart : nil
         if identity != nil { try Self.checkWALs(path, count: self.walCount) }
         do throws(SystemError) {
             for index in 0..<self.walCount {

@@ -29,7 +29,6 @@ final class IncomingLink {
     private var cipher: LinkCipher?
     /// The reads since ``delayAcknowledgementsIfBusy()`` last ran, and when that was.
     private var reads = (count: 0, since: Instant.zero)
-    private var embargo: CopyProbation.Embargo?
 
     init(
         shell: LoopShell, number: Int, connection: TCPConnection, place: ConnectionPlaces.Place?,
@@ -165,11 +164,6 @@ final class IncomingLink {
             cipher = handshake?.makeCipher()
             decoder = FrameDecoder(isEncrypted: cipher != nil)
             handshake = nil
-            if shell.context.directory.probation.isActive {
-                embargo = CopyProbation.Embargo(
-                    electionMilliseconds: shell.context.configuration.settings.electionMilliseconds,
-                    now: SystemClock.now().boot)
-            }
             shell.admitted(self)
             secretsChanged(haveLostOne: false)
             if let node = agreement?.peer.node { deliver(remainder.span, from: node) }
@@ -192,7 +186,6 @@ final class IncomingLink {
         }
         reads.count &+= 1
         if reads.count == LinkLimits.busyReadCount { delayAcknowledgementsIfBusy() }
-        if embargo?.filter(&frames, now: SystemClock.now().boot) == false { embargo = nil }
         frames.reverse()
         while let frame = frames.popLast() { shell.received(frame, from: node) }
         spareFrames = frames

@@ -218,7 +218,6 @@ final class LoopShell {
         if let percent = meter.takeUsage() { core.noteProcessorUsage(percent: percent) }
         core.tick(now: now)
         loop.isShortOfMemory = core.isClientBudgetExceeded
-        if core.endProbationIfCaughtUp() { context.directory.probation.loopCaughtUp() }
         if !tasks.isEmpty, tickCount % Self.usageTicks == 0 {
             context.workers.grow(core.settings, context)
         }

@@ -135,6 +135,8 @@ struct LoopThread: Sendable {
         settings.mayHaveLostData = configuration.mayHaveLostData
         settings.holdsFeatureVersion = configuration.holdsFeatureVersion
         settings.dataDirectory = context.directory.path
+        settings.liveness = LivenessFile(directory: context.directory.path).read()
+        settings.startDoubt = context.directory.startDoubt
         settings.loopCount = context.loopCount
         settings.loopPorts = listeners.advertisedLoopPorts
         settings.sentinelAddress = listeners.advertisedSentinel
@@ -162,7 +164,7 @@ struct LoopThread: Sendable {
         var settings = LoopSettings(
             nodeID: nodeID, configuration.settings, loopCount: context.loopCount)
         settings.loopIndex = index
-        settings.isDataCopied = context.dataDirectory?.probation.isCopy ?? false
+        settings.startDoubt = context.dataDirectory?.startDoubt
         settings.raft.promiseLimitMilliseconds = configuration.promiseLimitMilliseconds
         settings.descriptorCount = context.descriptorCount
         settings.userPatienceMilliseconds = 2000

@@ -4,7 +4,7 @@ import ShardState
 /// The names of the files that a node keeps in its ``DataDirectory``, which it may share with other programs.
 package enum NodeFiles {
     private static let names = [
-        "LOCK", "layout", "identity", "election-timeout", "copy-marker", "declared",
+        "LOCK", "layout", "identity", "election-timeout", "copy-marker", "liveness", "declared",
         CommitMarks.fileName, HistoryStart.fileName, CrashMark.fileName,
         "rdb-fingerprint", "redis-files", "redis-layout", "import-incomplete",
     ]

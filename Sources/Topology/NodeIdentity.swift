@@ -30,6 +30,16 @@ package struct NodeIdentity: Equatable, Sendable {
         self.phase = phase
     }
 
+    /// Whether other nodes may rely on this one's votes.
+    package var mayHavePeers: Bool {
+        switch phase {
+        case .fresh: !peers.isEmpty
+        case .promised: true
+        case .member(let membership):
+            !peers.isEmpty || membership.initialMembers.map(\.node) != [node]
+        }
+    }
+
     private static let magic = [UInt8]("MARTLET!".utf8)
     private static let version: UInt16 = 2
 

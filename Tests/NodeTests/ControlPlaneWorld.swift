@@ -315,6 +315,7 @@ final class ControlPlaneWorld {
         case .persistIdentity(let bytes):
             let earliest = machines[index].writes.last?.at ?? millisecond
             machines[index].writes.append((earliest + generator.below(30), bytes))
+        case .persistLiveness: break
         case .post(let message, _): receive(message, by: index, sender)
         case .log(let level, let text):
             if level >= .warning { machines[index].warnings.append(text) }
@@ -381,7 +382,8 @@ final class ControlPlaneWorld {
         case .dropReplica(_, let replica): machines[index].dropped.append(replica)
         case .metadata, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
-            .loopPorts, .changeMetadata, .usersAreCurrent, .formerPeers, .proximity,
+            .loopPorts, .changeMetadata, .vouched, .probationEnded, .usersAreCurrent, .formerPeers,
+            .proximity,
             .formerMetadata,
             .contradiction, .condition,
             .activity,

@@ -72,7 +72,7 @@ import Workloads
     }
 
     @Test(
-        "a disk is rolled back only if the peers can recognize the copy",
+        "a node whose disks were rolled back loses nothing and catches up, also beside a peer that was down",
         arguments: [false, true])
     func rollback(isPeerDownSinceCopy: Bool) throws {
         var plan = SimulationPlan(seed: SimulationPlan.firstScriptSeed, bug: nil)
@@ -81,18 +81,19 @@ import Workloads
         Simulation.bootstrap(world)
         try require(world.wait(until: { world.isWhole && world.mayLose }, "no cluster"))
         let id = try require(world.nodes[0].lastID)
-        world.nodes[0].oldDisks = world.nodes[0].disks
         if isPeerDownSinceCopy { world.crash(2) }
-        // Nodes 0 and 1 commit entries that the copy lacks, and tell each other their uptime.
+        world.run(until: world.now + .seconds(4))
+        world.nodes[0].oldDisks = world.nodes[0].disks
+        // Nodes 0 and 1 commit entries that the copy lacks.
         for _ in 0..<8 {
             world.writeToMetadata()
             world.run(until: world.now + .seconds(1))
         }
         try require(world.mayLose)
-        world.restoreCopy(0, id, cutOff: 1)
-        expect(world.marks[.oldCopies], equals: (isPeerDownSinceCopy ? 0 : 1))
+        try require(world.restoreCopy(0, id, cutOff: 1))
         world.scheduleStart(2, after: .milliseconds(200))
-        world.run(until: world.now + .seconds(4))
+        world.run(until: world.now + .seconds(12))
         expect(world.violations, equals: [])
+        expect(world.nodes[0].forgotSince == nil && world.nodes[0].lastID == id)
     }
 }

@@ -76,6 +76,7 @@ package struct ClusterCheck {
         }
         let metadataCodes: [String?] = [
             ProblemCode.staleDataDirectory.rawValue, ProblemCode.copiedDataDirectory.rawValue,
+            ProblemCode.unconfirmedDataDirectory.rawValue,
         ]
         let causes = (report.problems ?? []).filter { metadataCodes.contains($0.code) }.map(\.what)
         let voters = FaultTolerance(report).obstacles

@@ -66,11 +66,13 @@ extension StatusReport {
             ] + warningProblems
         }
         // A copy's vote does not complete a bare majority.
-        let hasCopy = warnings.contains { $0.code == .copiedDataDirectory }
+        let isCopy = warnings.contains { $0.code == .copiedDataDirectory }
+        let hasCopy = isCopy || warnings.contains { $0.code == .unconfirmedDataDirectory }
         let blocked =
             hasCopy ? shards.filter { $0.isLeaderlessWithBareMajority(in: self) }.map(\.id) : []
         let groups: [[Problem]] = [
-            obstacleProblems, isStarting ? [] : shardProblems(blockedByCopy: blocked), diskProblems,
+            obstacleProblems,
+            isStarting ? [] : shardProblems(blockedByCopy: blocked, isCopy: isCopy), diskProblems,
             haltProblems,
             isStarting ? [] : silenceProblems(blockedByCopy: blocked), releaseProblems,
             warningProblems, copyProblems,
@@ -93,7 +95,7 @@ extension StatusReport {
 
     // MARK: Shards
 
-    private func shardProblems(blockedByCopy blocked: [UInt32]) -> [Problem] {
+    private func shardProblems(blockedByCopy blocked: [UInt32], isCopy: Bool) -> [Problem] {
         guard cluster.formed else {
             // It says why.
             if cluster.obstacle != nil { return [] }
@@ -120,7 +122,7 @@ extension StatusReport {
         let waiting = shards.filter {
             $0.leader == nil && $0.missingCount(in: self) <= 0 && !blocked.contains($0.id)
         }
-        var problems = blocked.isEmpty ? [] : [replicaOutage(of: blocked)]
+        var problems = blocked.isEmpty ? [] : [replicaOutage(of: blocked, isCopy: isCopy)]
         if !cut.isEmpty {
             let absent = nodes.filter { node in
                 !node.isAlive && cut.contains { $0.hasVoter(node.id) }
@@ -165,7 +167,7 @@ extension StatusReport {
         return problems
     }
 
-    private func replicaOutage(of blocked: [UInt32]) -> Problem {
+    private func replicaOutage(of blocked: [UInt32], isCopy: Bool) -> Problem {
         let absent = nodes.filter { node in
             !node.isAlive && shards.contains { blocked.contains($0.id) && $0.hasVoter(node.id) }
         }
@@ -174,9 +176,11 @@ extension StatusReport {
             what:
                 "\(blocked.count == shards.count ? "No key can" : "Some keys can't") be read or written: "
                 + "\(blocked.count) of \(shards.count) shards can't elect a leader, because their quorum depends on "
-                + "a copied data directory",
-            advice:
-                "Start \(Self.list(absent)). If that is impossible, see the status of the node with the copy."
+                + (isCopy ? "a copied data directory" : "a node that may lack acknowledged writes"),
+            advice: "Start \(Self.list(absent)). "
+                + (isCopy
+                    ? "If that is impossible, see the status of the node with the copy."
+                    : "Only if permanently lost: martlet cluster recover")
         )
     }
 

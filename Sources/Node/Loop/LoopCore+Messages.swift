@@ -486,9 +486,11 @@ extension LoopCore {
             access.noteRecovered(state)
             adoptUsers(now: now)
         case .quarantines, .replicaDropped, .changeMetadata, .formerPeers, .contradiction,
+            .probationEnded,
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
+        case .vouched: replicas.acceptVoucher(using: &services)
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.metadata.epoch { follow(state, now: now) }
             replicas.noteMetadataCaughtUp(using: &services)

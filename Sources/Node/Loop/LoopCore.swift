@@ -98,6 +98,7 @@ package struct LoopCore: ~Copyable {
     /// Starts the loop; called once, before any other event.
     package mutating func start(now: Moment) {
         if !replicas.publishRecoveredMetadata(using: &services) { noteClientLimit() }
+        if services.settings.fault == .rollbackTrusted { replicas.acceptVoucher(using: &services) }
         endTurn(now: now)
     }
 
@@ -116,6 +117,9 @@ package struct LoopCore: ~Copyable {
             return
         }
         replicas.tick(now: now, using: &services)
+        if isOnProbation, access.knowledge == .current {
+            replicas.endProbationIfCaughtUp(using: &services)
+        }
         takeReplicaEvents(now: now)
         followerReads.accesses.report(replicas, &services)
         batcher.tick(now: now, &services)
@@ -339,16 +343,7 @@ package struct LoopCore: ~Copyable {
     /// For the ``JobRunner``s of this loop's jobs.
     package var settings: LoopSettings { services.settings }
 
-    /// Trusts a copied data directory once the metadata is current and every replica that it assigns here has caught up.
-    ///
-    /// - Returns: `true` at most once, and only with ``LoopSettings/isDataCopied``.
-    package mutating func endProbationIfCaughtUp() -> Bool {
-        guard services.mayBeStale, case .current = access.knowledge,
-            !inspect().contains(where: \.isAmnesiac)
-        else { return false }
-        services.mayBeStale = false
-        return true
-    }
+    package var isOnProbation: Bool { services.probation.isActive }
 
     // MARK: Replica events
 

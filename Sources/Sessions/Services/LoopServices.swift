@@ -29,15 +29,15 @@ package struct LoopServices: ~Copyable {
 
     /// From a request's suspension until its shard's state is lent, within one call.
     package var suspended: SuspendedRequest?
-    /// Whether replicas start amnesiac, because the data directory is a copy. That includes new ones: the original may have had them.
-    package var mayBeStale: Bool
+    package var probation: Probation
     /// The last flushes that this loop has logged, for the console.
     package private(set) var recentFlushes: [FlushNotice] = []
     private static let recentFlushLimit = 20
 
     package init(_ settings: LoopSettings, seed: UInt64) {
         self.settings = settings
-        mayBeStale = settings.isDataCopied
+        probation = Probation(
+            settings.startDoubt, electionMilliseconds: settings.raft.electionMilliseconds)
         generator = SeededGenerator(seed: seed)
         connections = Connections(settings)
         executor = CommandExecutor(settings, seed: seed)

@@ -61,6 +61,7 @@ package enum ClusterPath: String, CaseIterable, Sendable {
     case stateDifferences = "state differences"
     /// Machines that came back with an old copy of their disks.
     case oldCopies = "old copies"
+    case corruptTails = "corrupt WAL tails"
     /// Nodes that got another release.
     case upgrades
     /// Votes that were on disk after a restart in the same term.

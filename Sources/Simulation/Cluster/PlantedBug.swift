@@ -40,7 +40,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case partitionsNotRaised = "partitions-not-raised"
     case oneMoreInPeriod = "one-more-in-period"
     case stoppedComesAgain = "stopped-comes-again"
-    case oldCopyAdmitted = "old-copy-admitted"
+    case rollbackTrusted = "rollback-trusted"
+    case droppedTailTrusted = "dropped-tail-trusted"
     case levelRaisedEarly = "level-raised-early"
     case laterEntriesSkipped = "later-entries-skipped"
     case leaseOfStoppedMachine = "lease-of-stopped-machine"
@@ -254,7 +255,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .partitionsNotRaised:
             "who reads on in a sharded stream misses entries of partitions whose clocks are behind"
         case .oneMoreInPeriod: "RATE of a work queue lets one entry more through"
-        case .oldCopyAdmitted: "a node is let in though its data folder is an old copy"
+        case .rollbackTrusted: "a node votes as usual on a disk that was rolled back"
+        case .droppedTailTrusted: "a node votes as usual after dropping a corrupt last write"
         case .stoppedComesAgain: "STREAM.EVERY with a period of 0 stops nothing"
         case .levelRaisedEarly: "nodes write what others of an earlier release can't read"
         case .laterEntriesSkipped: "a node leaves out entries that its release can't read"
@@ -421,7 +423,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .partitionsNotRaised: .node(.partitionsNotRaised)
         case .oneMoreInPeriod: .node(.oneMoreInPeriod)
         case .stoppedComesAgain: .node(.stoppedComesAgain)
-        case .oldCopyAdmitted: .node(.oldCopyAdmitted)
+        case .rollbackTrusted: .node(.rollbackTrusted)
+        case .droppedTailTrusted: .node(.droppedTailTrusted)
         case .levelRaisedEarly: .node(.levelRaisedEarly)
         case .laterEntriesSkipped: .node(.laterEntriesSkipped)
         case .leaseOfStoppedMachine: .settings

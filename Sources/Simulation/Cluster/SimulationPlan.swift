@@ -354,11 +354,6 @@ package struct SimulationPlan: Sendable {
     }
 
     private mutating func drawSplits(count: Int, _ generator: inout SeededGenerator) {
-        // An old copy is found only while a node runs that knows better (docs/decisions/0034), and splits crash them all.
-        kinds = kinds.map { $0 == .oldCopy ? .crash : $0 }
-        for number in faults.indices where faults[number].kind == .oldCopy {
-            faults[number].kind = .crash
-        }
         let end = (isAboutMessages ? Self.messageTroubleDuration : Self.duration) - .seconds(4)
         splits = (0..<count).map { _ in
             (generator.choice(of: SplitTrouble.allCases), generator.time(in: 0...end))

@@ -227,7 +227,8 @@ extension World {
             .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
             .continueApplying,
             .continueInBackground,
-            .changeMetadata, .usersAreCurrent, .isolation, .parametersChanged, .parametersRefused,
+            .changeMetadata, .vouched, .probationEnded, .usersAreCurrent, .isolation,
+            .parametersChanged, .parametersRefused,
             .formerPeers,
             .formerMetadata, .condition,
             .activity:
@@ -262,7 +263,7 @@ extension World {
     /// A shard never has fewer voters than planned, whatever moves.
     private func shrinkage(_ report: GroupStatus) -> String? {
         // In periodic mode shards may have to go on without a lost node.
-        guard plan.durability == .sync, report.isSettled,
+        guard plan.durability == .sync, !isRecoveryForced, report.isSettled,
             let shard = metadata.shards[report.group],
             report.configuration.voters.count < shard.replicas.count,
             report.term >= leaders[report.group]?.term ?? .zero

@@ -22,9 +22,8 @@ struct CorruptNode: Equatable, Sendable {
 /// A node may have to give up every replica that it has. So corruption counts as the loss of all of them until
 /// each was found to be sound or was copied again; then a majority of each group still has what it
 /// acknowledged. Nothing reads a segment while its process runs, so corruption that is done when a process ends
-/// is like corruption done before. The newest write of a WAL is left alone: where nothing later tells of
-/// it, its loss can't be told from a write that never was (docs/decisions/0002), and a replica would forget
-/// what it has acknowledged without any error.
+/// is like corruption done before. The newest write of a WAL is left to ``corruptTails(_:cutOff:)``: its complete loss can't be
+/// told from a write that never was.
 extension World {
     /// Corrupts what some nodes have on their disks, as soon as nothing else is lost: as many as each group can bear.
     func corruptDisks(_ kind: FaultKind, remaining: Int = 30) {
@@ -54,7 +53,7 @@ extension World {
     }
 
     /// What corruption to a running node may cost; `nil` if some group can't bear that.
-    private func corruptible(_ machine: Int, besides others: [CorruptNode]) -> CorruptNode? {
+    func corruptible(_ machine: Int, besides others: [CorruptNode]) -> CorruptNode? {
         guard let process = nodes[machine].process, !nodes[machine].isPaused,
             metadata.nodes[process.nodeID] != nil
         else { return nil }

@@ -39,7 +39,7 @@ extension World {
             let wiped = someNode()
             guard wipe(wiped) else { break }
             for node in nodes.indices where node != wiped { cutPowerForAWhile(node) }
-        case .oldCopy: prepareOldCopy(someNode())
+        case .oldCopy: prepareRollback(someNode())
         case .fullDisk: fillDisks()
         case .hungDisk: hangDisks()
         case .clockStep: stepClocks()
@@ -71,7 +71,6 @@ extension World {
             guard !isHealed else { break }
             setSpeed(speed, of: node)
         case .mendDisks(let node): mendDisks(of: node)
-        case .giveUpCopy(let node, let id): giveUpCopy(node, id)
         case .endOfBurst:
             if now >= burstUntil, !isHealed { workload.pace = .steady(meanPause: calmPause) }
         case .install(let node, let featureVersion): install(node, featureVersion: featureVersion)
@@ -113,8 +112,11 @@ extension World {
         case .rebootAll: rebootAll()
         case .loseMajority: loseMajority()
         case .corruption(let kind, let remaining): corruptDisks(kind, remaining: remaining)
-        case .restoreCopy(let node, let id, let other): restoreCopy(node, id, cutOff: other)
-        case .restore, .calm, .resume, .speed, .mendDisks, .giveUpCopy, .endOfBurst, .install,
+        case .restoreCopy(let node, let id, let other):
+            if random.chance(percent: 50) || !restoreCopy(node, id, cutOff: other) {
+                corruptTails(node, cutOff: other)
+            }
+        case .restore, .calm, .resume, .speed, .mendDisks, .endOfBurst, .install,
             .growth, .keep, .beginSplit, .awaitSplit, .loseReplica, .changeSpreadRules,
             .interruptLoan:
             preconditionFailure("\(step) is no trouble")

@@ -118,12 +118,12 @@ extension World {
         return true
     }
 
-    private func replaceableNode(on machine: Int) -> NodeID? {
+    func replaceableNode(on machine: Int) -> NodeID? {
         guard hasSeeds(besides: machine), let id = nodes[machine].lastID else { return nil }
         return metadata.nodes[id] == nil ? nil : id
     }
 
-    private func emptyDisks(_ node: Int, _ id: NodeID) {
+    func emptyDisks(_ node: Int, _ id: NodeID) {
         for disk in nodes[node].disks.indices { nodes[node].disks[disk].wipe() }
         lostNodes[id] = node
         // The copies are of the node that the machine was until now.
@@ -131,90 +131,6 @@ extension World {
         nodes[node].newerDisks = []
         trace.record(.fault, at: now, host: node, text: "node \(id) lost its disks")
         scheduleStart(node, after: random.time(in: .milliseconds(100)...(.seconds(3))))
-    }
-
-    // MARK: Old copies
-
-    /// Now and then, as a backup of a running machine would.
-    func copyDisks(_ node: Int) {
-        guard now - nodes[node].copiedAt >= .seconds(5), plan.kinds.contains(.oldCopy) else {
-            return
-        }
-        nodes[node].copiedAt = now
-        nodes[node].oldDisks = nodes[node].newerDisks
-        nodes[node].newerDisks = nodes[node].disks
-        for disk in nodes[node].disks.indices {
-            nodes[node].newerDisks[disk].crashProcess(now: now)
-        }
-    }
-
-    /// Begins what makes an old copy dangerous: one of the three nodes of a shard misses some writes, then the machine
-    /// comes back with the copy, while the third one, which alone knows them, is cut off.
-    func prepareOldCopy(_ node: Int) {
-        guard plan.durability == .sync, let id = replaceableNode(on: node) else { return }
-        let shards = metadata.shards.values.filter { $0.replica(on: id) != nil }
-        guard nodes[node].oldDisks.last?.read(SimulatedNode.identityFile) != nil, !shards.isEmpty
-        else { return }
-        let members = random.choice(of: shards).replicas.map(\.node)
-        let others = nodes.indices.filter { index in
-            index != node && nodes[index].lastID.map { members.contains($0) } == true
-        }
-        guard others.count >= 2, nodes[others[0]].process != nil, !areDisksStalled else { return }
-        isolate(others[0], for: .milliseconds(1_500))
-        schedule(
-            .step(.restoreCopy(node, id, cutOff: others[1])), after: .milliseconds(1_400))
-    }
-
-    func restoreCopy(_ node: Int, _ id: NodeID, cutOff other: Int) {
-        // The metadata group's membership may have changed meanwhile.
-        guard mayLose, replaceableNode(on: node) == id, isCopyRefused(of: node, id, cutOff: other)
-        else { return }
-        loss = .node(id, machine: node)
-        cutPower(node)
-        for disk in nodes[node].disks.indices {
-            nodes[node].disks[disk].restore(nodes[node].oldDisks[disk])
-        }
-        promises.allowForgetting(by: id)
-        marks[.oldCopies] += 1
-        trace.record(.fault, at: now, host: node, text: "node \(id) got an old copy of its disks")
-        scheduleStart(node, after: .milliseconds(100))
-        isolate(other, for: .seconds(4))
-        schedule(.step(.giveUpCopy(node, id)), after: .seconds(5))
-    }
-
-    /// Whether the peers would keep a rolled-back node out: all recognize the copy, or more than half do and can tell it so.
-    ///
-    /// The node itself can't recognize a disk snapshot, so any other rollback is outside the guarantees: a peer that has been
-    /// down since about the time of the copy admits it, and the two may elect a leader that lacks committed entries.
-    private func isCopyRefused(of node: Int, _ id: NodeID, cutOff other: Int) -> Bool {
-        func identity(on disks: [VirtualDisk]) -> NodeIdentity? {
-            disks.last?.read(SimulatedNode.identityFile).flatMap {
-                try? NodeIdentity(decoding: $0, clusterName: nil)
-            }
-        }
-        guard let copy = identity(on: nodes[node].oldDisks) else { return false }
-        let peers = nodes.filter { $0.index != node && !$0.isGone }
-        let refusers = peers.filter { peer in
-            identity(on: peer.disks)?.peers[id].map { !copy.starts.contains($0) } ?? false
-        }
-        let reachableCount = refusers.count {
-            $0.index != other && $0.process != nil && !$0.isPaused
-                && paths.isOpen(from: node, to: $0.index) && paths.isOpen(from: $0.index, to: node)
-        }
-        return refusers.count == peers.count || 2 * reachableCount > peers.count
-    }
-
-    /// Whether a node stops because it was rolled back to a copy from before the bootstrap, which it can recognize by itself.
-    func isStoppedByOldCopy(_ node: Int, reason: String) -> Bool {
-        guard let id = nodes[node].lastID, loss == .node(id, machine: node) else { return false }
-        return reason.contains("the data directory has no record of it")
-    }
-
-    /// The operator does what the nodes' logs say: the machine starts again without its old data.
-    func giveUpCopy(_ node: Int, _ id: NodeID) {
-        guard nodes[node].lastID == id else { return }
-        cutPower(node)
-        emptyDisks(node, id)
     }
 
     /// Whether there are seeds enough for an empty machine to find the cluster by.
@@ -287,6 +203,7 @@ extension World {
     /// Checks whether a loss is repaired, and asks for what an operator would ask for.
     func mend() {
         recover()
+        overrideProbation()
         replaceTakenSuccessors()
         switch loss {
         case .replicas(let lost):

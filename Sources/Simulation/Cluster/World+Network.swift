@@ -114,7 +114,8 @@ extension World {
         var admission = Admission.undecided
         withControlPlane(self.life(of: peer)) { core, moment, effects in
             admission = core.admit(
-                process.nodeID, starts: process.starts, now: moment, into: &effects)
+                process.nodeID, starts: process.starts,
+                featureVersion: nodes[life.node].featureVersion, now: moment, into: &effects)
         }
         switch admission {
         case .admitted: break

@@ -36,9 +36,15 @@ extension World {
     private func boot(_ node: Int, _ life: NodeLife) throws {
         let moment = moment(node)
         let identityDisk = nodes[node].disks[nodes[node].identityDisk]
+        var nodeSettings = controlPlaneSettings(node)
+        if nodes[node].featureVersion >= FeatureVersion.livenessReports {
+            nodeSettings.liveness = liveness(on: nodes[node].disks)
+            let hasPeers = identity(on: nodes[node].disks)?.mayHavePeers == true
+            nodeSettings.startDoubt = hasPeers ? .restart : nil
+        }
         let controlPlane = ControlPlaneHost(
             try ControlPlaneCore(
-                settings: controlPlaneSettings(node),
+                settings: nodeSettings,
                 identity: identityDisk.read(SimulatedNode.identityFile),
                 newNodeID: NodeID(random.next() | 1), processSeed: random.next(),
                 seed: random.next(), cipher: SimulatedCipher(secret: 0x5EC1), now: moment))
@@ -47,7 +53,8 @@ extension World {
         var loops: [LoopHost] = []
         for loop in 0..<plan.loopCount {
             let directory = WALDirectory(disk: nodes[node].disks[loop])
-            let settings = loopSettings(node, nodeID, loop)
+            var settings = loopSettings(node, nodeID, loop)
+            settings.startDoubt = nodeSettings.startDoubt
             let recovery = try WriteAheadLog.recover(
                 from: directory, settings: settings.wal, deferral: .ofShards,
                 bootID: nodes[node].clock.bootID,
@@ -235,8 +242,7 @@ extension World {
             nodes[life.node].isGone = true
             crash(life.node)
         case .unusable(let text) where isStoppedByOldCopy(life.node, reason: text):
-            // `giveUpCopy` is scheduled, and replaces the node.
-            crash(life.node)
+            giveUpCopy(life.node)
         case .clonedIdentity(let text), .unusable(let text):
             violate("node \(life.node + 1) stopped: \(text)")
         }
@@ -274,7 +280,7 @@ extension World {
             if case .node(_, node)? = loss { continue }
             guard let process = nodes[node].process else { continue }
             let isWhole = process.loops.allSatisfy { host in
-                host.core.inspect().allSatisfy { !$0.isAmnesiac }
+                !host.core.isOnProbation && host.core.inspect().allSatisfy { !$0.isAmnesiac }
             }
             if isWhole { nodes[node].forgotSince = nil }
         }

@@ -90,6 +90,9 @@ final class World {
     /// No disk finishes a write before the next reboot.
     var areDisksStalled = false
     var isHealed = false
+    /// Since when a node has reported that its probation blocks a shard, after the faults have ended.
+    var blockedSince: UInt64?
+    var isRecoveryForced = false
     /// When no request was under way any more after the last fault.
     var settledAt = HistoryEntry.openEnd
     private var stormSecond: UInt64 = 0
@@ -438,6 +441,14 @@ final class World {
             submit(
                 .replace(name: SimulatedNode.identityFile, bytes: bytes), life,
                 disk: nodes[life.node].identityDisk)
+        case .persistLiveness(let offset, let bytes):
+            let (name, disk) = (LivenessRecord.fileName, nodes[life.node].identityDisk)
+            if nodes[life.node].disks[disk].read(name) == nil {
+                let zeros = [UInt8](repeating: 0, count: LivenessRecord.fileByteCount)
+                nodes[life.node].disks[disk].files.append(VirtualFile(name: name, content: zeros))
+            }
+            submit(
+                .write(name: name, offset: offset, bytes: bytes, isSynced: true), life, disk: disk)
         case .post(let message, let receiver):
             schedule(
                 .post(life, message, from: .controlPlane, to: receiver), after: .microseconds(5))
@@ -482,7 +493,11 @@ final class World {
             detail: operation?.summary)
         if disk == nodes[life.node].identityDisk {
             withControlPlane(life) { core, moment, effects in
-                core.identityPersisted(now: moment, into: &effects)
+                if case .write? = operation {
+                    core.livenessPersisted(isDurable: result == .done, now: moment, into: &effects)
+                } else {
+                    core.identityPersisted(now: moment, into: &effects)
+                }
             }
         } else if let operation, operation.isForSnapshots {
             var segment: String?

@@ -45,8 +45,6 @@ enum FaultStep: Sendable {
     case speed(node: Int, DiskSpeed)
     /// The node's disks have room and do their work again.
     case mendDisks(node: Int)
-    /// The node with this id, which runs on an old copy of its disks, loses them.
-    case giveUpCopy(Int, NodeID)
     /// The machine gets the release that knows this feature version.
     case install(node: Int, featureVersion: UInt16)
     case crash(node: Int)
@@ -66,7 +64,7 @@ enum FaultStep: Sendable {
     case rebootAll
     case loseMajority
     case corruption(FaultKind, remaining: Int)
-    /// The machine of the node with this id gets an old copy of its disks, and another one is cut off.
+    /// The machine of the node with this id gets an old copy of its disks or corrupt WAL tails, and another one is cut off.
     case restoreCopy(Int, NodeID, cutOff: Int)
     case growth(GrowthPlan.Event)
     /// The operator takes the removal of a node back.

@@ -35,7 +35,7 @@ package enum FaultKind: UInt8, CaseIterable, Sendable {
     case wipedDisks
     /// The same, and all other machines lose their power at that moment.
     case powerCutWithWipedDisks
-    /// A machine comes back with an old copy of its disks, and later with empty ones.
+    /// A machine comes back with an old copy of its disks, or with a flipped bit in the last write of each WAL.
     case oldCopy
     /// Disks have no room for a while.
     case fullDisk

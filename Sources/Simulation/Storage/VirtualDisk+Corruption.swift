@@ -29,6 +29,18 @@ extension VirtualDisk {
         return nil
     }
 
+    /// Flips a bit of the newest write, half of the time in its first header, and returns where.
+    mutating func rotLastWrite() -> (name: String, offset: Int)? {
+        guard let last = acknowledged.last, !last.after.isEmpty, let old = read(last.name) else {
+            return nil
+        }
+        let byteCount = generator.chance(percent: 50) ? min(88, last.after.count) : last.after.count
+        let offset = last.offset + generator.below(byteCount)
+        let mask = UInt8(1) << UInt8(generator.below(8))
+        update(last.name) { $0.overwrite(at: offset, with: [old[offset] ^ mask]) }
+        return (last.name, offset)
+    }
+
     /// What was confirmed was never written: the place has what it had before.
     ///
     /// - Parameter names: The files that it may be in.
