@@ -306,14 +306,3 @@ def test_the_ipv6_wildcard_works_on_a_kernel_without_ipv6(serve: Serve, network:
                  f"--security.password={SECRET}", base=base, LD_PRELOAD=network, WITHOUT_IPV6="1")
     with node.ready().connect() as client:
         assert client.run("AUTH", SECRET) == OK
-
-
-@pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
-def test_console_links_follow_the_tls_mode_of_the_other_node(serve: Serve) -> None:
-    function = re.findall(r"^function consoleOf.*?^}", serve().ready().get("/")[1].decode(), re.DOTALL | re.MULTILINE)[0]
-    script = function + """
-        const topology = {nodes: []}, make = () => ({}), location = {};
-        for (location.protocol of ["http:", "https:"])
-          for (const tls of ["off", "allowed", "required"]) console.log(consoleOf({admin: "b:1", cluster: "b:2", tls}).href);"""
-    links = subprocess.run(["node", "-e", script], capture_output=True, text=True, check=True).stdout.split()
-    assert links == [f"{scheme}://b:1/" for scheme in ("http", "http", "https", "http", "https", "https")]

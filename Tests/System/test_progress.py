@@ -3,7 +3,6 @@ import contextlib
 import json
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 
@@ -99,18 +98,6 @@ def test_admin_port_answers_during_recovery(single):
     single.wait_ready()
     wait_until(lambda: not progress(node, node) and "caught up in" in log(node), 5, "the catch-up ends")
     wait_until(lambda: guide_check(node).returncode == 0, 10, lambda: guide_check(node).stderr)
-
-
-@pytest.mark.skipif(not shutil.which("chromium"), reason="needs chromium")
-def test_console_follows_the_start(single):
-    from playwright.sync_api import sync_playwright
-    with held_start(single, "local", "start", "--dir", single.path) as (_, hold), sync_playwright() as playwright:
-        page = playwright.chromium.launch(executable_path=shutil.which("chromium")).new_page()
-        page.goto(f"http://127.0.0.1:{single.nodes[0]['admin_port']}/")
-        wait_until(lambda: "reading the WAL" in page.inner_text("#problems"), 10, "the console shows the phase")
-        assert page.inner_text("#health") == "This node is starting" and not page.is_visible("#main")
-        hold.unlink()
-        wait_until(lambda: page.is_visible("#nodes"), 30, "the console shows the cluster")
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])

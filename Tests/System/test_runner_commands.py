@@ -50,7 +50,7 @@ class Repository:
         """The calls that the command made."""
         calls = self.write(".build/calls", "")
         done = subprocess.run(f"exec tools/{command}", shell=True, cwd=self.root, capture_output=True, text=True, timeout=300,
-                              env=dict(os.environ, PATH=f"{self.root}/bin:{os.environ['PATH']}", **variables))
+                              env=dict(os.environ, PATH=f"{self.root}/bin:{os.environ['PATH']}", TEST_ALL_PACKAGES="1", **variables))
         self.output = done.stdout + done.stderr
         assert done.returncode == status, self.output
         return calls.read_text().splitlines()

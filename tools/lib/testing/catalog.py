@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from . import regressions, results, system_tests
 from .scheduler import ROOT, Job, Mode
+from .system_tests import DEFAULT_SETUP
 
 MARTLET = ROOT / ".build/release/martlet"
 LOGS = ROOT / ".build/test-logs"
@@ -51,20 +52,20 @@ PURE_TESTS = r"^(Commands|Consensus|Expectations|Gossip|Journal|JSON|Keyspace|Lu
 # A system test file that matches waits for the build of martlet-testkit.
 USES_TESTKIT = r"simulate|workload|partitions|testkit|tools/package|tools/release"
 # The files of the extended tier that CI always runs.
-GATES = ["instructions", "upgrades"]
+GATES = ["fresh_machine", "instructions", "upgrades"]
 # CI runs these files of the extended tier when something at or below the path has changed, or the file itself.
 SYSTEM_PATHS = {
     ".github": "workflow",
     "deploy": "chart containers deploy kubernetes package scheduled_backups",
     "examples": "examples",
-    "Sources/Admin": "console",
+    "Sources/Admin": "console console_scripts",
     "Sources/Backup": "scheduled_backups",
     "Sources/Backup/Following": "import_sentinel",
     "Sources/Bench": "bench",
     "Sources/CatchUp": "catch_up large_transfers",
     "Sources/CLua": "arm64",
     "Sources/Consensus": "faults no_elections",
-    "Sources/ControlPlane": "growth replacement",
+    "Sources/ControlPlane": "growth join_sidekiq replacement",
     "Sources/CPrimitives": "arm64",
     "Sources/Replication/Durability": "durability_databases",
     "Sources/ScatterGather": "sharded_recipes",
@@ -81,7 +82,7 @@ SYSTEM_PATHS = {
     "Tests/System/bulk": "bulk_libraries",
     "Tests/System/clients": "cluster_clients go_client handshakes sentinel_clients",
     "Tests/System/containers.py": "containers package",
-    "Tests/System/failover": "overload proxy_libraries scale_out",
+    "Tests/System/failover": "join_sidekiq overload proxy_libraries scale_out",
     "Tests/System/libraries": "libraries script_libraries search_libraries",
     "Tests/System/redis_suite.py": "redis_access redis_suite redis_suite_runner valkey_suite",
     "Tests/System/shims": "faults system_errors",
@@ -132,12 +133,13 @@ class Check:
 
 
 def swift_build(name: str, product: str, needs: Sequence[Job]) -> Job:
-    return Job(name, ["tools/build", product], needs=needs, mode=Mode.HEAVY, uses_network=True, is_incremental=True)
+    return Job(name, ["tools/build", product], needs=needs, mode=Mode.HEAVY, uses_network=True, is_incremental=True,
+               setup=DEFAULT_SETUP)
 
 
 def swift_test(name: str, arguments: Sequence[str], reports: pathlib.Path, mode: Mode) -> Job:
     return Job(name, ["swift", "test", "--xunit-output", reports / f"{name}.xml", *arguments],
-               lambda _: results.from_junit(reports / f"{name}-swift-testing.xml"), mode=mode, uses_network=True)
+               lambda _: results.from_junit(reports / f"{name}-swift-testing.xml"), mode=mode, uses_network=True, setup=DEFAULT_SETUP)
 
 
 class Catalog:
@@ -155,7 +157,7 @@ class Catalog:
                                needs=self._testkit, mode=Mode.IDLE)
         self.prerequisites = [self._build, self.setup, self._image, testkit, tests, self.calibration]
         self._quickstart = Job("quickstart", ["tools/quickstart", "--no-build", "--once"], needs=[*self._program, self.setup],
-                               mode=Mode.EXCLUSIVE)
+                               mode=Mode.EXCLUSIVE, setup=("tools/setup", "--quickstart"))
         unit_tests = list(self._unit_tests())
         self.checks = [*unit_tests, *self._tools(), *self._system_tests(is_long), *self._seeds()]
         # Shared jobs fill the slots beside the builds and the core's unit tests. Exclusive jobs follow directly, while
@@ -229,7 +231,7 @@ class Catalog:
     def _seeds(self) -> Iterator[Check]:
         def batch(first: int, last: int) -> Check:
             text = f"{first}..{last}"
-            job = Job(f"seeds {text}", [MARTLET, "simulate", "--seeds", text], needs=self._testkit, mode=Mode.IDLE)
+            job = Job(f"seeds {text}", [MARTLET, "simulate", "--seeds", text], needs=self._testkit, mode=Mode.IDLE, setup=DEFAULT_SETUP)
             return Check(job, "simulate", seeds=(first, last))
 
         yield dataclasses.replace(batch(*DEFAULT_SEEDS), tier=Tier.DEFAULT)

@@ -15,6 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
+from . import fresh_machine
 from .results import Result, verdict
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -56,6 +57,8 @@ class Job:
     uses_network: bool = False
     # Whether the job reuses the products of earlier runs, so that its CPU time says nothing about its cost.
     is_incremental: bool = False
+    # The command that installs all that the job needs. Other packages are hidden from it where that is permitted.
+    setup: tuple[str, ...] | None = None
 
 
 @dataclasses.dataclass
@@ -79,10 +82,11 @@ class Process:
         if ports:
             environment.update(TEST_PORTS=f"{ports.start}-{ports.stop}")
         path = logs / (re.sub(r"[^\w.]+", "-", job.name) + ".log")
+        launcher = fresh_machine.launcher(job.setup, logs) if job.setup else []
         with path.open("wb") as log:
             self._process = subprocess.Popen(
                 [sys.executable, pathlib.Path(__file__).with_name("supervisor.py"),
-                 "idle" if job.mode is Mode.IDLE else "normal", "host" if job.uses_network else "private", *job.command],
+                 "idle" if job.mode is Mode.IDLE else "normal", "host" if job.uses_network else "private", *launcher, *job.command],
                 cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         self._log = path.open(errors="replace")
 

@@ -10,6 +10,7 @@ from .scheduler import DEFAULT_SLOTS, MAX_SLOTS, ROOT, Job, Mode
 DIRECTORY = ROOT / "Tests/System"
 PYTHON = ROOT / ".build-venv/bin/python"
 PYTEST_COLLECTED_NOTHING = 5
+DEFAULT_SETUP = ("tools/setup",)
 
 # The extended tier: files that need root, the packages of `tools/setup --extended`, or much time. Every other file is
 # in the default tier.
@@ -19,7 +20,7 @@ EXTENDED = """
     slow_node deploy redis_access system_errors redis_suite_runner no_elections bulk_libraries long_scripts large_transfers catch_up
     proxy_libraries inventory valkey_suite scheduled_backups arm64 overload client_memory import_sentinel
     sentinel_clients cluster_clients go_client kubernetes chart scale_out search_libraries runner_commands release workflow
-    durability_databases sharded_recipes overlapping_writes lone_write
+    durability_databases sharded_recipes overlapping_writes lone_write fresh_machine join_sidekiq console_scripts
 """.split()
 # These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
 # would cause an election.
@@ -44,7 +45,8 @@ def jobs(path: pathlib.Path, reports: pathlib.Path, is_long: bool) -> list[Job]:
     # With --long, a test may build an earlier release.
     job = Job(path.name, [PYTHON, path, *["--long"] * is_long], results.from_script,
               mode=Mode.EXCLUSIVE if name in EXCLUSIVE else Mode.SHARED, limit_seconds=5400 if is_long else 3000,
-              uses_network=name in USES_NETWORK or is_long and "released" in path.read_text())
+              uses_network=name in USES_NETWORK or is_long and "released" in path.read_text(),
+              setup=DEFAULT_SETUP if path.parent == DIRECTORY and name not in EXTENDED else None)
     if name == "redis_suite":
         groups = [units for line in REDIS_UNITS.read_text().splitlines() if (units := line.partition("#")[0].split())]
         return [dataclasses.replace(job, name=f"{path.name} {units[0]}", command=[*job.command, *units]) for units in groups]
