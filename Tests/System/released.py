@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What each release has written: a data directory and a backup, in releases/COMMIT.tar.xz.
 From feature version 14 on, the archive also has a data directory whose WAL holds observing_scripts.py.
-From 15 on, it has the data of that feature version too: see `fill_level_15`.
+From 15 on, it has the data of each feature version too: see `fill_level_15` and `fill_level_16`.
 
 usage: released.py COMMIT    makes that archive
 """
@@ -131,6 +131,39 @@ def check_level_15(client, is_restored=False):
     client.execute_command("SELECT", 0)
 
 
+def fill_level_16(client):
+    """A periodic database with an index whose path has a regular expression. `contents` doesn't read that database."""
+    client.config_set("durability-databases", "6:periodic")
+    client.execute_command("SELECT", 6)
+    client.execute_command("FT.CREATE", "matching", "ON", "JSON", "SCHEMA", '$.tags[?(@=~"^a")]', "AS", "tag", "TAG")
+    client.execute_command("JSON.SET", "tagged", "$", '{"tags":["ant","bee"]}')
+    client.execute_command("SELECT", 0)
+
+
+def check_level_16(client):
+    assert client.config_get("durability-databases") == {"durability-databases": "6:periodic"}
+    client.execute_command("SELECT", 6)
+    assert ["tagged" in str(client.execute_command("FT.SEARCH", "matching", f"@tag:{{{tag}}}", "NOCONTENT")) for tag in ("ant", "bee")] == [True, False]
+    client.execute_command("SELECT", 0)
+
+
+def fill_all(client, level):
+    """The data of every feature version up to `level`."""
+    if level >= 15:
+        fill_level_15(client)
+    if level >= 16:
+        fill_level_16(client)
+    fill(client, level)
+
+
+def check_features(client, level, is_restored=False):
+    """Checks the part of `fill_all` that `contents` doesn't read. This works only once."""
+    if level >= 15:
+        check_level_15(client, is_restored)
+    if level >= 16:
+        check_level_16(client)
+
+
 def contents(client):
     """All that lasts of what `fill` has written, for JSON."""
     found = {}
@@ -179,9 +212,7 @@ def make(release):
         place = pathlib.Path(place)
         data = place / "data"
         with server(program, data, *SNAPSHOT_OPTIONS) as (client, address):
-            if RELEASES[release] >= 15:
-                fill_level_15(client)
-            fill(client, RELEASES[release])
+            fill_all(client, RELEASES[release])
             subprocess.run([program, "backup", "--connect", address, "--out", place / "backup"], check=True)
             (place / "contents.json").write_text(json.dumps(contents(client)))
         if release in WITH_SCRIPT_LOG:

@@ -10,9 +10,11 @@ import tempfile
 from harness import LONG, ROOT, Skip
 
 # The apply level of each release, by its commit.
-RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14, "3b352e21": 15}
+RELEASES = {"d4810a9": 1, "55923c3": 9, "8fb30331": 14, "3b352e21": 15, "ef3127ae": 16}
+# The only release that can share a cluster with this one.
+LAST_RELEASE = list(RELEASES)[-1]
 # The apply level of this release.
-LEVEL = 16
+LEVEL = 17
 
 
 @functools.cache

@@ -14,7 +14,7 @@ import redis
 
 import harness
 from harness import request, wait_until
-from released_programs import program_of
+from released_programs import LAST_RELEASE, program_of
 from test_redis_server import connect, files_of, own_listeners, run, running
 
 AOF = ("--appendonly", "yes", "--appendfsync", "always")
@@ -304,7 +304,7 @@ def test_files_of_root_neither_appear_nor_get_lost(port, monkeypatch):
 
 def test_a_refused_hand_back_allows_a_downgrade(port, monkeypatch):
     try:
-        older = program_of("3b352e21")
+        older = program_of(LAST_RELEASE)
     except harness.Skip as reason:
         pytest.skip(str(reason))
     flags = f"--port {port} --dir data --node.loops 1"

@@ -8,8 +8,8 @@ import proxies
 import pytest
 from harness import request
 from pipelines import Connection, get
-from released_programs import program_of
-from test_replica_reads import DELEGATED, SETTINGS, Readers, count, repeat_until_counted
+from released_programs import LAST_RELEASE, program_of
+from test_replica_reads import DELEGATED, SETTINGS, Readers, repeat_until_counted
 
 POOLED = "martlet_pooled_reads"
 
@@ -101,13 +101,12 @@ def read_through_a_proxy(nodes):
             for client in readers.clients:
                 assert [client.reply() for _ in keys] == keys
         repeat_until_counted(step, [proxy.port], POOLED, 15_000)
-        assert count(proxy.port, DELEGATED) == 0
+        repeat_until_counted(step, [proxy.port], DELEGATED)
 
 
 def test_a_proxy_and_nodes_of_different_releases(monkeypatch):
-    """Batches of spread keys have the same format in both. Those for followers don't, so their reads are forwarded."""
     try:
-        old, new = program_of("3b352e21"), harness.MARTLET
+        old, new = program_of(LAST_RELEASE), harness.MARTLET
     except harness.Skip as reason:
         pytest.skip(str(reason))
     monkeypatch.setattr(harness, "MARTLET", old)

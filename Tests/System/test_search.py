@@ -611,22 +611,22 @@ def test_indexes_follow_their_databases_through_a_split(nodes, client):
     assert not any("diverged from" in path.read_text() for path in nodes.path.glob("node-*/node.log"))
 
 
-def test_indexes_are_refused_until_the_last_release_is_gone(monkeypatch):
+def test_indexes_are_refused_until_the_feature_version_rises(monkeypatch):
     try:
         monkeypatch.setattr(harness, "MARTLET", released.program_of("8fb30331"))
     except harness.Skip as reason:
         pytest.skip(str(reason))
-    with harness.cluster(3, ("cluster.shards=1", "journal.segment-size=1mb")) as mixed:
+    with harness.cluster(1, ("cluster.shards=1", "journal.segment-size=1mb")) as upgraded:
+        connect(upgraded.nodes[0]["plain_port"]).config_set("hold-level", "yes")
         monkeypatch.setattr(harness, "MARTLET", MARTLET)
-        for number in (1, 2, 3):
-            mixed.restart(number)
-            mixed.wait_ready()
-            client = connect(mixed.nodes[0]["plain_port"])
-            if number < 3:
-                assert not client.module_list()
-                for line in (CREATE, "FT.SEARCH idx *", "FT._LIST"):
-                    assert "15 is needed" in refusal(client, line)
-                refusal(client, "EVAL", "return redis.call(unpack(ARGV))", 0, *CREATE.split())
+        upgraded.restart(1)
+        upgraded.wait_ready()
+        client = connect(upgraded.nodes[0]["plain_port"])
+        assert not client.module_list()
+        for line in (CREATE, "FT.SEARCH idx *", "FT._LIST"):
+            assert "15 is needed" in refusal(client, line)
+        refusal(client, "EVAL", "return redis.call(unpack(ARGV))", 0, *CREATE.split())
+        client.config_set("hold-level", "no")
         wait_until(lambda: [module["name"] for module in client.module_list()] == ["ReJSON", "search"], 30, "the feature version rises")
         wait_until(lambda: client.pipeline(transaction=False).execute_command(*CREATE.split()).execute(raise_on_error=False) == ["OK"],
                    30, "the shard accepts indexes")

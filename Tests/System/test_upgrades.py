@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What each release has written opens whole, and a cluster of it is upgraded node by node, and back, under load."""
+"""What each release has written opens whole, and a cluster of the last one is upgraded node by node, and back, under load."""
 import concurrent.futures
 import json
 import platform
@@ -14,9 +14,9 @@ from redis.cluster import ClusterNode, RedisCluster
 import harness
 import observing_scripts
 from harness import MARTLET, Skip, Suite, admin, client_of, cluster, folder, wait_until
-from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIPT_LOG, approach_limits, archive_of, check_level_15,
-                      contents, fill, fill_level_15, program_of, server)
-from released_programs import LEVEL
+from released import (RELEASES, SCRIPT_LOG_OPTIONS, SNAPSHOT_OPTIONS, WITH_SCRIPT_LOG, approach_limits, archive_of, check_features,
+                      contents, fill_all, program_of, server)
+from released_programs import LAST_RELEASE, LEVEL
 from test_prefixes import observe
 from test_spread import client_of as patient_client_of, key_counts, spread
 from test_spread_combinations import leader_of
@@ -46,11 +46,10 @@ def data_folder(release):
         with server(MARTLET, place / "data") as (client, _):
             expected["0 string:0"][2] = "new"
             assert not difference(contents(client), expected)
-            if RELEASES[release] >= 15:
-                check_level_15(client)
+            check_features(client, RELEASES[release])
 
 
-@suite.test_each(list(RELEASES)[-1])
+@suite.test_each(LAST_RELEASE)
 def downgrade(release):
     """it opens a data directory that this release has written while hold-level was on"""
     old = program_of(release)
@@ -58,16 +57,12 @@ def downgrade(release):
         with server(old, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
             wait_until(lambda: client.module_list(), 20, "the node has the release's feature version")
             client.config_set("hold-level", "yes")
-        with server(MARTLET, place / "data", *SNAPSHOT_OPTIONS) as (client, address):
-            fill_level_15(client)
-            # From feature version 16 on, this would add the event capture-gap.
-            for words in ["backup", "--out", place / "backup"], ["restore", place / "backup", "--replace", "--match", "captured"]:
-                subprocess.run([MARTLET, *words, "--connect", address], check=True, capture_output=True, timeout=120)
-            fill(client, RELEASES[release])
+        with server(MARTLET, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
+            fill_all(client, RELEASES[release])
             expected = contents(client)
         with server(old, place / "data", *SNAPSHOT_OPTIONS) as (client, _):
             assert not difference(contents(client), expected)
-            check_level_15(client)
+            check_features(client, RELEASES[release])
 
 
 @suite.test_each(*RELEASES)
@@ -79,8 +74,7 @@ def backup(release):
             subprocess.run([MARTLET, "restore", place / "backup", "--connect", address], check=True,
                            capture_output=True, timeout=120)
             assert not difference(contents(client), expected)
-            if RELEASES[release] >= 15:
-                check_level_15(client, is_restored=True)
+            check_features(client, RELEASES[release], is_restored=True)
 
 
 @suite.test_each(*WITH_SCRIPT_LOG)
@@ -175,6 +169,24 @@ class Consumer(threading.Thread):
 
 
 @suite.test_each(*RELEASES)
+def all_at_once(release):
+    """a stopped cluster of it starts with this release, and has all its data"""
+    harness.MARTLET, level = program_of(release), RELEASES[release]
+    with cluster(3, [*harness.CALM, "cluster.shards=3", "journal.segment-size=4mb"]) as nodes:
+        with client_of(nodes, 1) as client:
+            fill_all(client, level)
+            expected = contents(client)
+        nodes.local("stop")
+        harness.MARTLET = MARTLET
+        nodes.start()
+        wait_until(lambda: levels(nodes) == {"cluster": LEVEL, "nodes": {LEVEL}, "shards": {LEVEL}}, 30,
+                   lambda: f"the levels rise: {levels(nodes)}")
+        with client_of(nodes, 2) as client:
+            assert not difference(contents(client), expected)
+            check_features(client, level)
+
+
+@suite.test_each(LAST_RELEASE)
 def catch_up(release):
     """a follower of it catches up from the WAL of restarted nodes of this release"""
     old = harness.MARTLET = program_of(release)
@@ -211,32 +223,16 @@ def push(nodes):
         return client.run("RPUSH", "list", "a")
 
 
-def publish(nodes):
-    with nodes.connect() as client:
-        return client.run("PUBLISH", "channel", "a")
-
-
-def choose_eviction(nodes):
-    """The replies to an evicting policy for the cluster, and to one for a database."""
-    with nodes.connect() as client:
-        return [client.run("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"),
-                client.run("CONFIG", "SET", "maxmemory-databases", "2:allkeys-lru")]
-
-
-@suite.test_each(*RELEASES)
+@suite.test_each(LAST_RELEASE)
 def node_by_node(release):
     """a cluster of it is upgraded under load, back and again, and loses nothing; then its level rises"""
     old, level = program_of(release), RELEASES[release]
     harness.MARTLET = old
     with cluster(3, ["raft.state-check=1s"]) as nodes:
         nodes.wait_ready()
-        # The first release reports no levels.
-        if level > 1:
-            wait_until(lambda: levels(nodes).get("shards") == {level}, 20, "the shards reach the release's level")
+        wait_until(lambda: levels(nodes).get("shards") == {level}, 20, "the shards reach the release's level")
         with client_of(nodes, 1) as client:
-            if level >= 15:
-                fill_level_15(client)
-            fill(client, level)
+            fill_all(client, level)
             expected = contents(client)
             assert client.execute_command("LOCK.ACQUIRE", "held", "me", "PX", 3_600_000)
         with client_of(nodes, 2, db=3) as client:
@@ -266,24 +262,13 @@ def node_by_node(release):
         feed()
         time.sleep(3)
         assert levels(nodes) == {"cluster": level, "nodes": {LEVEL}, "shards": {level}}, levels(nodes)
-        if level < 15:
-            with nodes.connect() as raw:
-                assert raw.run("STREAM.SET", "events", "CAPTURE", "k:").startswith(b"-ERR level 15 is needed for this option")
         install(nodes, old, 2)
         feed()
-        if level == 1:
-            assert push(nodes).startswith(b"-ERR level 3 is needed for 'rpush'")
-            assert publish(nodes).startswith(b"-ERR level 5 is needed for 'publish'")
-            for reply in choose_eviction(nodes):
-                assert reply.startswith(b"-ERR") and b"level 6 is needed" in reply, reply
         install(nodes, MARTLET, 2)
         with client_of(nodes, 2) as client:
             client.config_set("hold-level", "no")
         wait_until(lambda: levels(nodes) == {"cluster": LEVEL, "nodes": {LEVEL}, "shards": {LEVEL}}, 20,
                    lambda: f"the levels rise: {levels(nodes)}")
-        assert push(nodes) == b":1\r\n"
-        assert publish(nodes) == b":0\r\n"
-        assert choose_eviction(nodes) == [b"+OK\r\n"] * 2
         feed()
         for thread in (*loads, consumer):
             thread.stop.set()
@@ -293,15 +278,14 @@ def node_by_node(release):
         assert all(load.done > 500 for load in loads), [load.done for load in loads]
         assert consumer.seen == sorted(set(consumer.seen)), consumer.seen
         check(nodes, loads, expected)
-        if level >= 15:
-            with client_of(nodes, 2) as client:
-                check_level_15(client)
+        with client_of(nodes, 2) as client:
+            check_features(client, level)
         for number in (1, 2, 3):
             log = (nodes.path / f"node-{number}" / "node.log").read_text()
             assert not any(text in log for text in ("state differs", "had another state", "diverged from")), log[-3000:]
 
 
-@suite.test_each(*WITH_SCRIPT_LOG)
+@suite.test_each(LAST_RELEASE)
 def mixed_scripts(release):
     """its nodes and one of this release store the same from scripts, whichever of them leads"""
     harness.MARTLET = program_of(release)
@@ -334,7 +318,7 @@ def mixed_scripts(release):
         assert not has_diverged() and total("martlet_state_differences") == 0
 
 
-@suite.test_each("3b352e21")
+@suite.test_each(LAST_RELEASE)
 def mixed_spread(release):
     """spread keys and held locks move between its nodes and this release's, whichever leads the move, and after the upgrade"""
     old = harness.MARTLET = program_of(release)
@@ -388,9 +372,9 @@ def mixed_spread(release):
         move("--remove")
 
 
-@suite.test_each("3b352e21")
+@suite.test_each(LAST_RELEASE)
 def mixed_spread_costs(release):
-    """both releases advise from each other's key samples, and the status has a rule's refusals once all nodes are upgraded"""
+    """both releases advise from each other's key samples, and report a rule's refusals"""
     harness.MARTLET = program_of(release)
     with cluster(3, [*harness.CALM, "cluster.shards=3", "cluster.shards-per-node=0", "journal.segment-size=4mb"]) as nodes:
         install(nodes, MARTLET, 1)
@@ -407,35 +391,7 @@ def mixed_spread_costs(release):
         spread(nodes, "--add", "app:")
         refusals = [client.pipeline(transaction=False).blpop(["app:a", "app:b"], 1).execute(raise_on_error=False) for client in clients]
         assert all(isinstance(refusal, redis.RedisError) for [refusal] in refusals), refusals
-        wait_until(lambda: b"spread-refusals" in admin(nodes.nodes[0], "/topology")[1], 20, "the new node reports its own refusal")
-        for number in (2, 3):
-            install(nodes, MARTLET, number)
-            nodes.wait_settled()
-        wait_until(lambda: b"spread-refusals" in admin(nodes.nodes[2], "/topology")[1], 30, "the others learn of it")
-
-
-@suite.test_each("d4810a9", "55923c3")
-def loop_ports(release):
-    """nodes of it go on beside one that tells them of its loops' ports, and clients find their keys by each"""
-    harness.MARTLET = program_of(release)
-    with cluster(3, ["node.loops=2"]) as nodes:
-        nodes.wait_ready()
-        file = nodes.path / "local.json"
-        state = json.loads(file.read_text())
-        state["flags"].append("--listen.loop-step=10")
-        file.write_text(json.dumps(state))
-        install(nodes, MARTLET, 1)
-        first = nodes.nodes[0]["cluster_port"]
-        with nodes.connect(1) as client:
-            wait_until(lambda: {first + 10, first + 20} & set(harness.slots_by_port(client)), 60, "a loop is named")
-        # It tells them once a second.
-        time.sleep(3)
-        for node in nodes.nodes:
-            with RedisCluster(host="127.0.0.1", port=node["cluster_port"]) as client:
-                assert {client.incr(f"key:{key}") for key in range(100)} == {node["number"]}
-        for number in (2, 3):
-            log = (nodes.path / f"node-{number}" / "node.log").read_text()
-            assert log.count(" starts in ") + log.count(" starting in ") == 1 and " error " not in log, log[-3000:]
+        wait_until(lambda: all(b"spread-refusals" in admin(node, "/topology")[1] for node in nodes.nodes), 30, "all nodes report them")
 
 
 @suite.test_each("d4810a9")
@@ -460,7 +416,7 @@ def newer_backup(release):
             assert done.returncode and "feature version 3" in done.stderr, done.stderr
 
 
-@suite.test_each(*(release for release, level in RELEASES.items() if level < LEVEL))
+@suite.test_each(LAST_RELEASE)
 def too_late(release):
     """a node that goes back after the level has risen is named as what keeps it out"""
     old = program_of(release)

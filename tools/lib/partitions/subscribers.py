@@ -28,8 +28,8 @@ def start(hosts: Sequence[str], bug: str | None) -> Traffic:
 
 
 def needless_disconnects(traffic: Traffic, faults: Sequence[tuple[float, float, Planned]],
-                         departures: Sequence[tuple[float, int]], since: float = 0) -> list[str]:
-    """Subscribers that lost their connection after `since`, although at most one other node had a fault.
+                         departures: Sequence[tuple[float, int]]) -> list[str]:
+    """Subscribers that lost their connection although at most one other node had a fault.
 
     The schedule only requests a removal. It lasts until the node has left, as `departures` records.
     """
@@ -40,7 +40,7 @@ def needless_disconnects(traffic: Traffic, faults: Sequence[tuple[float, float, 
     faults = [(begin, removal_end(begin, end, entry) if entry.name == "remove" else end, entry) for begin, end, entry in faults]
     found = []
     for subscription in traffic.subscriptions:
-        if NEVER in (subscription.confirmed, subscription.closed) or subscription.closed < since or len(traffic.addresses) < 3:
+        if NEVER in (subscription.confirmed, subscription.closed) or len(traffic.addresses) < 3:
             continue
         near = [entry for begin, end, entry in faults if begin <= subscription.closed <= end + AFTERMATH_SECONDS]
         if any(entry.name not in SINGLE_NODE_FAULTS for entry in near):

@@ -10,11 +10,9 @@ from partitions.faults import Upgrade
 from partitions.schedule import Planned
 from partitions.servers import WELL_SECONDS, Martlet
 
-RELEASES = list(released_programs.RELEASES)[-2:]
+RELEASES = [released_programs.LAST_RELEASE]
 # As fractions of the run, so that faults also strike the old cluster and the upgraded one.
 FIRST, LAST = 0.2, 0.65
-# Subscribers survive a failover from this feature version on, once the cluster has had it for some seconds.
-DURABLE_SUBSCRIBERS_LEVEL, DURABLE_SUBSCRIBERS_SECONDS = 15, 10
 
 
 def plan(seed: int, seconds: float, nodes: Sequence[int]) -> list[Planned]:
@@ -37,9 +35,6 @@ class FeatureVersions:
     def finish(self) -> None:
         self._wait_for(self.new)
         self.risen_at = min(self.risen_at, time.monotonic())
-
-    def subscribers_survive_from(self) -> float:
-        return 0 if self.old >= DURABLE_SUBSCRIBERS_LEVEL else self.risen_at + DURABLE_SUBSCRIBERS_SECONDS
 
     def _levels(self) -> set[int | None]:
         """Those of the cluster, every node and every shard."""

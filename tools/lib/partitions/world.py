@@ -264,8 +264,7 @@ def run(count, seconds, seed, target, durability, faults, kinds=None, only_clust
                 made.shard_count = made.target.shard_count()
                 tell(f"{len(made.renewed)} nodes have left and joined again, and there are {made.shard_count} shards")
             tell("all faults are over and the cluster is well: every key is read once more")
-            since = made.versions.subscribers_survive_from() if release else 0
-            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures, since) if traffic else []
+            wrong = traffic.finish() + subscribers.needless_disconnects(traffic, made.faults, made.departures) if traffic else []
             wrong += made.corruptions.violations()
             if readers:
                 wrong += readers.finish()
