@@ -10,4 +10,10 @@ package struct ClusterWarning: Equatable, Sendable {
         self.text = text
         self.namesQueue = namesQueue
     }
+
+    /// The text for `/readyz`, which needs no password. It names no key, and doesn't reveal that a secret is guessable.
+    package var publicText: String {
+        namesQueue || code == .suspiciousSetting
+            ? "\(code.rawValue): see martlet cluster status" : text
+    }
 }

@@ -56,6 +56,21 @@ package import Primitives
         socketPath = path
     }
 
+    /// Opens an abstract Unix socket. `onConnection` owns each connection, and gets its ``AbstractSocket/peerUser(of:)``.
+    package convenience init(
+        loop: Loop, socket: AbstractSocket, onConnection: @escaping (TCPConnection, UInt32?) -> Void
+    ) throws(SystemError) {
+        try self.init(
+            loop: loop, descriptor: socket.listen(), acceptCount: 64, onFailure: { _ in },
+            onSocket: { socket in
+                let descriptor = socket.release()
+                let user = AbstractSocket.peerUser(of: descriptor)
+                if let connection = try? TCPConnection(loop: loop, descriptor: descriptor) {
+                    onConnection(connection, user)
+                }
+            })
+    }
+
     private init(
         loop: Loop, descriptor: Int32, acceptCount: Int, onFailure: @escaping (SystemError) -> Void,
         onSocket: @escaping (consuming AcceptedSocket) -> Void

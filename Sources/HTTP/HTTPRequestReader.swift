@@ -105,6 +105,9 @@ package struct HTTPRequestReader: Sendable {
         switch name {
         case "host": request.host = try Self.only(text, after: request.host, "Host")
         case "origin": request.origin = try Self.only(text, after: request.origin, "Origin")
+        case "authorization":
+            request.authorization = try Self.only(
+                text, after: request.authorization, "Authorization")
         case "content-type":
             request.contentType = try Self.only(text, after: request.contentType, "Content-Type")
         case "content-length": try readLength(text)
@@ -155,6 +158,7 @@ package struct HTTPRequest: Equatable, Sendable {
     package var host: String?
     /// `Origin`: the web page that sends the request, if one does.
     package var origin: String?
+    package var authorization: String?
     package var contentType: String?
     package var body: [UInt8] = []
 

@@ -27,6 +27,9 @@ package struct HTTPResponse: Equatable, Sendable {
         var head = "HTTP/1.1 \(status.rawValue) \(status.phrase)\r\n"
         head += "Content-Type: \(contentType)\r\nContent-Length: \(body.count)\r\n"
         if let allowedMethods { head += "Allow: \(allowedMethods)\r\n" }
+        if status == .unauthorized {
+            head += "WWW-Authenticate: Basic realm=\"Martlet\", charset=\"UTF-8\"\r\n"
+        }
         if let securityPolicy {
             head += "Content-Security-Policy: \(securityPolicy)\r\n"
             head += "X-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer\r\n"

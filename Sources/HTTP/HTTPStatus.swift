@@ -3,6 +3,7 @@ package enum HTTPStatus: Int, Equatable, Sendable {
     case ok = 200
     case accepted = 202
     case badRequest = 400
+    case unauthorized = 401
     case forbidden = 403
     case notFound = 404
     case methodNotAllowed = 405
@@ -19,6 +20,7 @@ package enum HTTPStatus: Int, Equatable, Sendable {
         case .ok: "OK"
         case .accepted: "Accepted"
         case .badRequest: "Bad Request"
+        case .unauthorized: "Unauthorized"
         case .forbidden: "Forbidden"
         case .notFound: "Not Found"
         case .methodNotAllowed: "Method Not Allowed"

@@ -101,7 +101,7 @@ extension Replicas {
     }
 
     /// Tells the control plane the addresses of all nodes in the metadata, and of those that recovered entries
-    /// may add to it; and the loops, where these entries change users.
+    /// may add to it; and the loops, if these entries change users or the node has a password.
     private mutating func reportFormerPeers(
         _ state: ClusterMetadata, _ entries: [LogEntry], using services: inout LoopServices
     ) {
@@ -118,7 +118,10 @@ extension Replicas {
         }
         services.outbox.post(.formerPeers(addresses.values), to: .controlPlane)
         services.outbox.post(.formerMetadata(state), to: .controlPlane)
-        for loop in 0..<services.settings.loopCount where state.users != users {
+        // The cluster may have replaced `security.password` while this node was down.
+        let mayBeOutdated =
+            state.users != users || state.isCreated && services.settings.password != nil
+        for loop in 0..<services.settings.loopCount where mayBeOutdated {
             services.outbox.post(.formerMetadata(state), to: .loop(loop))
         }
     }

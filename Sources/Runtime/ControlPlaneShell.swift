@@ -268,6 +268,17 @@ final class ControlPlaneShell {
 
     func sentinelView(now: Instant) -> SentinelView { core.sentinelView(now: now) }
 
+    var adminAccess: AdminAccess {
+        if reconciler == nil, let users = shell.core.knownUsers {
+            return AdminAccess(current: users)
+        }
+        let configuration = shell.context.configuration
+        if reconciler != nil, configuration.declared?.users.isEmpty == false {
+            return AdminAccess(loading: configuration.settings, of: shell.nodeID)
+        }
+        return AdminAccess(lastKnown: core.newestMetadata, shell.core.settings)
+    }
+
     /// - Returns: Why the request is refused; `nil` when it was sent on.
     func request(_ request: AdminRequest) -> String? {
         core.request(request, now: SystemClock.now(), into: &effects)

@@ -292,6 +292,12 @@ final class LoopShell {
             case .history(let reply): controlPlane?.history(reply, now: now)
             case .directory(let measures): controlPlane?.measured(measures)
             case .request(let request, let reply): reply(controlPlane?.request(request))
+            case .adminLogin(let login, let address, let reply):
+                let verdict = controlPlane?.adminAccess.verdict(on: login) ?? .usersUnknown
+                if let denial = login.denial(for: verdict) {
+                    core.noteDenial(denial, ofAdminClient: address, now: now)
+                }
+                reply(verdict)
             case .metrics(let reply): reply(core.metrics())
             case .keySamples(let observer, let poll, let reply):
                 needsEndOfTurn = true

@@ -260,6 +260,14 @@ package final class NodeRuntime: Sendable {
         mailboxes[0].post(.proxyCounts(reply))
     }
 
+    /// Calls `reply` on one of the node's threads with the verdict on a login to the admin port; never when the node has ended.
+    package func check(
+        _ login: AdminLogin, from address: String,
+        _ reply: @escaping @Sendable (AdminAccess.Verdict) -> Void
+    ) {
+        mailboxes[0].post(.adminLogin(login, address: address, reply))
+    }
+
     /// Sends an operator's request to the leader of the metadata group.
     ///
     /// - Parameters:

@@ -63,6 +63,8 @@ enum ShellMail: Sendable {
     indirect case inventory([InventoryPoll], @Sendable (InventoryPoll.Answers?) -> Void)
     /// To loop 0: send the request on. Call this with the reason if it is refused, else with `nil`.
     case request(AdminRequest, @Sendable (String?) -> Void)
+    /// To loop 0: call this with the verdict on a login to the admin port.
+    indirect case adminLogin(AdminLogin, address: String, @Sendable (AdminAccess.Verdict) -> Void)
     case credentials(NodeCredentials)
     /// The answer to a ``LoopEffect/changeTLS(ticket:_:)`` whose first parameter has this name.
     case tlsChanged(ticket: UInt64, String, failure: String?)

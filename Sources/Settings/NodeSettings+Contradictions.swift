@@ -125,6 +125,7 @@ extension NodeSettings {
     private func checkOpenAccess(otherPlainHosts: [String], _ refuse: Refusal) {
         var listeners: [(String, Address?)] = [
             ("plain", plainListen), ("cluster", clusterListen), ("replica", replicaListen),
+            ("admin", adminListen),
         ]
         if let port = plainListen?.port {
             for host in otherPlainHosts {

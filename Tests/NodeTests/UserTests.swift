@@ -194,7 +194,7 @@ import Testing
     }
 
     @Test(
-        "a node that has just started makes clients wait, and forgets logins by passwords that were removed"
+        "a node that has just started makes clients wait, and accepts no password until its users are current"
     )
     func start() throws {
         let admin = try Operator { node, settings in
@@ -207,13 +207,14 @@ import Testing
         let client = rig.connect(2, .plain)
         expect(rig.run([["AUTH", "app", "old"]], on: client), equals: "")
         rig.advance(milliseconds: 5200)
-        expect(rig.take(client), equals: "+OK\r\n")
+        expect(rig.take(client).hasPrefix("-LOADING"))
         let implicit = rig.connect(2, .plain)
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 3000)
-        expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$3\r\napp\r\n")
-        rig.tell(2, .usersAreCurrent(ClusterMetadata()))
+        expect(rig.run([["AUTH", "app", "old"]], on: client).hasPrefix("-LOADING"))
         expect(rig.run([["ACL", "WHOAMI"]], on: client), equals: "$7\r\ndefault\r\n")
+        rig.tell(2, .usersAreCurrent(ClusterMetadata()))
+        expect(rig.run([["AUTH", "app", "new"]], on: client), equals: "+OK\r\n")
         expect(rig.run([["PING"]], on: implicit), equals: "+PONG\r\n")
     }
 }

@@ -95,13 +95,21 @@ extension LoopCore {
         }
     }
 
-    /// The users, for the Sentinel port; `nil` while a starting node may still know revoked passwords.
+    /// The users, for the Sentinel and admin ports; `nil` while a starting node may still know revoked passwords.
     package var knownUsers: UserTable? {
-        [.current, .old].contains(access.knowledge) ? access.users : nil
+        [.current, .old].contains(access.knowledge) && !access.isOverdue ? access.users : nil
     }
 
     /// Adds a denial on the Sentinel port to `ACL LOG`.
     package mutating func noteDenial(_ event: AccessLog.Event, ofSentinelClient address: Address) {
         services.executor.deny(event, client: "addr=\(address)")
+    }
+
+    /// Adds a denial on the admin port to `ACL LOG`.
+    package mutating func noteDenial(
+        _ event: AccessLog.Event, ofAdminClient address: String, now: Moment
+    ) {
+        services.executor.present = now
+        services.executor.deny(event, client: "addr=\(address) name=admin-port")
     }
 }

@@ -21,6 +21,8 @@ struct AccessControl {
     /// Whether each start of this node resets some users to their Redis directives.
     var hasDeclaredUsers = false
     private(set) var knowledge = UserKnowledge.none
+    /// Whether the wait for the current users has timed out. Passwords may have been revoked, so none is accepted.
+    private(set) var isOverdue = false
     /// Without a leader, a restarted node can't tell which entries were committed, so its whole log counts.
     private var recovered: ClusterMetadata?
 
@@ -55,6 +57,7 @@ struct AccessControl {
         as name: [UInt8], password: [UInt8], _ index: SessionIndex, now: Moment,
         _ subscribers: borrowing Subscribers, _ services: inout LoopServices
     ) throws(CommandError) -> Login {
+        if isOverdue, !admitsWhileOverdue(UserName(name), services) { throw .outdatedUsers }
         if let login = users.login(as: UserName(name), password: password) {
             return login
         }
@@ -80,8 +83,24 @@ struct AccessControl {
     ) -> Bool {
         guard case .awaited(let end) = knowledge else { return false }
         // The request is tried again, since its client may have been logged out.
-        if now.boot >= end { goByUsers(.old, subscribers, &services) }
+        guard now.boot >= end else { return true }
+        goByUsers(.old, subscribers, &services)
+        isOverdue = true
+        // Their passwords may still be valid, so they must reconnect instead of getting `NOAUTH`.
+        for index in services.socketSessions where services.connections[index].isAuthenticated {
+            guard let user = services.connections[index].client?.login.user,
+                !admitsWhileOverdue(user, services)
+            else { continue }
+            logOut(index, &services)
+            services.connections.doom(index)
+        }
         return true
+    }
+
+    /// `default` needs no current users if it has no password, or `security.unlock` has reset it.
+    private func admitsWhileOverdue(_ user: UserName, _ services: borrowing LoopServices) -> Bool {
+        user == .standard
+            && (services.settings.unlocksDefaultUser || !users.standard.user.needsPassword)
     }
 
     /// Serves clients by the users that are known now. Who has logged in until now has done so by older ones.
@@ -90,7 +109,7 @@ struct AccessControl {
         _ services: inout LoopServices
     ) {
         assert(knowledge == .old || knowledge == .current, "the users are still unknown")
-        self.knowledge = knowledge
+        (self.knowledge, isOverdue) = (knowledge, false)
         noteRestrictions(&services)
         for index in services.socketSessions where services.connections[index].isAuthenticated {
             guard let login = services.connections[index].client?.login,
@@ -182,6 +201,12 @@ struct AccessControl {
         if case .awaited = knowledge { isWaiting = true }
         services.connections.hasRestrictions = isWaiting || users.hasRestrictions
     }
+}
+
+extension CommandError {
+    fileprivate static let outdatedUsers = CommandError(
+        "LOADING the node accepts no password until it has the cluster's current users: martlet health shows why"
+    )
 }
 
 private let monitorRequest = Array("*1\r\n$7\r\nMONITOR\r\n".utf8)
