@@ -32,7 +32,7 @@ package struct ClusterStatus: Equatable, Sendable {
     package var maxMemory: Int?
     /// When the last recorded backup began, in milliseconds since the epoch.
     package var lastBackupTime: Int64?
-    /// See ``DurabilityRules``.
+    /// By ``DurabilityRules``, or all if any node is periodic.
     package var periodicDatabases = DatabaseMask()
     /// The spread rules of database 0, once all keys have moved.
     package var spreadPrefixes: [String] = []

@@ -20,6 +20,8 @@ package enum LinkRefusal: UInt8, Sendable {
     case contradiction = 11
     /// It refuses this node, or most other nodes do.
     case mutual = 12
+    /// A forced recovery has abandoned it.
+    case abandoned = 20
 }
 
 /// Keeps out nodes that run on an old copy of their data directory (docs/decisions/0034).
@@ -37,6 +39,10 @@ extension ControlPlaneCore {
         _ node: NodeID, starts: StartHistory, featureVersion: UInt16 = FeatureVersion.first,
         now: Moment, into effects: inout [ControlPlaneEffect]
     ) -> Admission {
+        guard !abandonment.peers.contains(node) else {
+            _ = admission.refuse(node, starts.latest, because: .abandoned, now: now.boot)
+            return .refused(.abandoned)
+        }
         let known = bootstrap.identity.peers[node]
         // A process that began on probation is safe on a stale data directory, and Raft repairs it.
         let repairsItself =
@@ -123,7 +129,8 @@ extension ControlPlaneCore {
             let start = try? ProcessStart(reading: &reader),
             let messages = try? reader.readBytes(reader.remainingByteCount, "messages")
         else { return noteUnreadable() }
-        guard admission.acceptsDatagram(from: node, start, peerCount: peers.links.count, now: now)
+        guard admission.acceptsDatagram(from: node, start, peerCount: peers.links.count, now: now),
+            !abandonment.peers.contains(node)
         else { return }
         effects.append(.post(.raftDatagram(node, messages), to: .loop(0)))
     }
@@ -206,6 +213,7 @@ extension ControlPlaneCore {
                 case .contradiction: .logConflict
                 case .otherProcess: .nodeRefused
                 case .oldCopy, .mutual: .staleDataDirectory
+                case .abandoned: .abandonedNodeRunning
                 }
             return ClusterWarning(code, message)
         }
@@ -249,6 +257,9 @@ extension ControlPlaneCore {
         case .otherProcess:
             "node \(label(node)) is refused because an earlier process of it is still connected: stop that "
                 + "process, or any proxy that keeps its connections open"
+        case .abandoned:
+            "node \(label(node)) is refused because a forced recovery abandoned it. If it doesn't stop by "
+                + "itself, stop it"
         // Reported as a refusal of this node.
         case .mutual: nil
         }

@@ -22,7 +22,9 @@ extension ControlPlaneCore {
         _ request: AdminRequest, now: Moment, into effects: inout [ControlPlaneEffect]
     ) -> String? {
         switch request {
-        case .bootstrap: bootstrap.requestBootstrap(now: now.boot)
+        case .bootstrap:
+            (clusterID == nil ? settings.bootstrapObjection : nil)
+                ?? bootstrap.requestBootstrap(now: now.boot)
         case .join(let address): join(through: address, now: now, into: &effects)
         case .recover(let lost): recover(without: lost, now: now.boot, into: &effects)
         case .replace(let node, let successor):

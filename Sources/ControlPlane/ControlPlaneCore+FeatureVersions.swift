@@ -18,6 +18,29 @@ extension ControlPlaneCore {
         commonFeatureVersion(with: node).map { $0 < metadata.featureVersion } ?? false
     }
 
+    /// Notes a proxy's request. `featureVersion` is the highest that it and this node both know.
+    package mutating func noteProxy(at host: String, featureVersion: UInt16, now: Instant) {
+        if featureVersion < settings.featureVersion { outdatedProxies.note(host: host, now: now) }
+    }
+
+    func outdatedProxyWarning(now: Instant) -> String? {
+        let hosts = outdatedProxies.hosts(now: now)
+        guard !hosts.isEmpty else { return nil }
+        return
+            "the feature version stays at \(metadata.featureVersion) while proxies of an older release are connected, from "
+            + "\(hosts.joined(separator: ", ")): upgrade or stop them"
+    }
+
+    /// Every proxy polls every node, so the metadata leader knows them all.
+    private func awaitsProxies(now: Instant) -> Bool {
+        // No proxy can connect below this feature version, at which a new cluster starts.
+        guard settings.acceptsProxies, metadata.featureVersion >= FeatureVersion.failover,
+            metadata.featureVersion < settings.featureVersion
+        else { return false }
+        return OutdatedProxies.mayBeIncomplete(since: startedAt, now: now)
+            || !outdatedProxies.hosts(now: now).isEmpty
+    }
+
     private var isBlind: Bool {
         settings.fault == .levelRaisedEarly || settings.fault == .laterEntriesSkipped
     }
@@ -34,7 +57,9 @@ extension ControlPlaneCore {
                 commonFeatureVersion(with: $0.node) == FeatureVersion.first
             })
         else { return }
-        let isHeld = settings.holdsFeatureVersion || metadata.parameters["hold-level"] == "yes"
+        let isHeld =
+            settings.holdsFeatureVersion || metadata.parameters["hold-level"] == "yes"
+            || awaitsProxies(now: now)
         var changes: [NodeFeatureVersion] = []
         for (node, record) in metadata.nodes {
             guard let featureVersion = commonFeatureVersion(with: node),

@@ -1,5 +1,5 @@
 import NodeProtocol
-import Primitives
+package import Primitives
 import Topology
 
 /// Lets a cluster go on that has lost more nodes than it can bear.
@@ -92,8 +92,36 @@ extension ControlPlaneCore {
                 .warning,
                 "an operator forced recovery of leaderless shards from the surviving replicas"
                     + (lost.isEmpty ? "" : ", without \(names)")))
+        let abandoned = abandonment.abandon(lost, in: knownMetadata, unusable: unusable)
+        if !abandoned.isEmpty { effects.append(.persistAbandonedPeers(abandonment.peers)) }
+        for node in abandoned { effects.append(.disconnect(node)) }
         let message = CoreMessage.goOn(
             without: lost, unusable: unusable, outdated: outdated, promoted: promoted)
         if settings.fault != .lostNodesAwaited { post(toEachLoop: message, into: &effects) }
+    }
+
+    /// `survivor` has refused a link, because its forced recovery abandoned this node.
+    package mutating func abandoned(
+        by survivor: NodeID, now: Moment, into effects: inout [ControlPlaneEffect]
+    ) {
+        guard abandonment.noteAbandoned(by: survivor, now: now.boot) else { return }
+        effects.append(.persistAbandonment(reason: text(ofAbandonmentBy: survivor)))
+        stopIfAbandoned(now: now.boot, into: &effects)
+    }
+
+    mutating func stopIfAbandoned(now: Instant, into effects: inout [ControlPlaneEffect]) {
+        guard let survivor = abandonment.takeDueStop(now: now) else { return }
+        effects.append(.stop(.unusable(text(ofAbandonmentBy: survivor))))
+    }
+
+    private func text(ofAbandonmentBy survivor: NodeID) -> String {
+        let remedy =
+            abandonment.peers.contains(survivor)
+            ? "Both sides have forced a recovery, so both stop. On the side to keep, delete the file 'abandoned' in each "
+                + "data directory. On the other, remove the data directories"
+            : "Remove the data directory to start it as a new, empty node"
+        return
+            "node \(label(nodeID)) was abandoned when node \(label(survivor)) forced a recovery. \(remedy); "
+            + "martlet recover can first save its writes \(StopReason.removalCode)"
     }
 }

@@ -34,7 +34,7 @@ extension ControlPlaneCore {
             sentinelMaster: metadata.sentinels.master,
             maxMemory: metadata.number(ofParameter: "maxmemory"),
             lastBackupTime: BackupRecord.time(in: metadata.parameters),
-            periodicDatabases: metadata.periodicDatabases,
+            periodicDatabases: periodicDatabases,
             spreadPrefixes: metadata.spreadRules.goal,
             spreadPercent: metadata.spreadRules.isChanging
                 ? metadata.spreadRules.percentDone : nil,
@@ -68,6 +68,12 @@ extension ControlPlaneCore {
         if let minReplicasWarning { all.append(.init(.tooFewReplicas, minReplicasWarning)) }
         all += (unknownNameWarnings + unsyncedWarnings).map {
             ClusterWarning(.suspiciousSetting, $0)
+        }
+        if let mixedDurabilityWarning {
+            all.append(.init(.mixedDurability, mixedDurabilityWarning))
+        }
+        if let text = outdatedProxyWarning(now: now.boot) {
+            all.append(.init(.outdatedProxy, text))
         }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)

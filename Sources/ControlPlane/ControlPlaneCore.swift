@@ -24,6 +24,8 @@ package struct ControlPlaneCore: ~Copyable {
     /// What this node's log held when it started: all that is known while no leader says what is committed.
     private(set) var formerMetadata = ClusterMetadata()
     var recovery: ForcedRecovery
+    var abandonment: Abandonment
+    var outdatedProxies = OutdatedProxies()
     var groups: GroupReports
     var repeatedReports = RepeatedReports()
     var progress: ProgressTracker
@@ -141,6 +143,7 @@ package struct ControlPlaneCore: ~Copyable {
         changes = MetadataChangeQueue(node: node, process: processSeed, settings: settings)
         recovery = ForcedRecovery(
             node: node, timeoutMilliseconds: settings.registrationMilliseconds)
+        abandonment = Abandonment(node: node, peers: settings.abandonedPeers)
         quarantines = QuarantineTracker(
             node: node, loopCount: settings.loopCount,
             periodMilliseconds: settings.quarantineMilliseconds, now: now.boot)
@@ -190,6 +193,7 @@ package struct ControlPlaneCore: ~Copyable {
         continueLeaving(now: now.boot, into: &effects)
         watchIsolation(now: now.boot, into: &effects)
         watchMaster(now: now.boot, into: &effects)
+        stopIfAbandoned(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
         watchLiveness(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
@@ -288,6 +292,7 @@ package struct ControlPlaneCore: ~Copyable {
             guard !metadata.isFormed else { return }
             roster.note(labels, of: node)
             leadMetadata(now: now.boot, into: &effects)
+        case .durability(let durability): peers.record(durability: durability, of: node)
         case .distances(let roundTrips): distanceWatch.learn(roundTrips, from: node)
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
@@ -325,6 +330,7 @@ package struct ControlPlaneCore: ~Copyable {
             let former = metadata
             metadata = state
             acknowledgeChanges(since: former, into: &effects)
+            logPeriodicDatabases(since: former, into: &effects)
             (proposals.replicasRestUntil, proposals.leadersRestUntil) = (.zero, .zero)
             repeatedReports.forget(state.removedNodes)
             rollbackGuard?.forget(state.removedNodes)
@@ -395,6 +401,9 @@ package struct ControlPlaneCore: ~Copyable {
         // It may have started again, with other settings.
         learn(loopPorts: [], of: node, now: now.boot, into: &effects)
         tellLoopPorts(to: node, into: &effects)
+        if featureVersion >= FeatureVersion.reportedDurability {
+            peers.send(.durability(settings.durability), to: node, into: &effects)
+        }
         let reports = groups.led
         if !reports.isEmpty { peers.send(.reports(reports), to: node, into: &effects) }
         if node == metadataLeader { registerSelf(now: now.boot, into: &effects) }

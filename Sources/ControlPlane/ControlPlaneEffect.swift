@@ -16,6 +16,10 @@ package enum ControlPlaneEffect: Sendable {
     case persistIdentity([UInt8])
     /// Write to the file of the ``LivenessRecord`` durably, then call ``ControlPlaneCore/livenessPersisted(isDurable:now:into:)``.
     case persistLiveness(offset: Int, [UInt8])
+    /// Before the next effect, make this the next start's ``ControlPlaneSettings/abandonedPeers``.
+    case persistAbandonedPeers([NodeID])
+    /// Before the next effect, mark the data directory so that the node refuses to start again.
+    case persistAbandonment(reason: String)
     case post(CoreMessage, to: CoreID)
     case log(LogLevel, String)
     case stop(StopReason)

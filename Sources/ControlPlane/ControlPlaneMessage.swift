@@ -55,6 +55,8 @@ package enum ControlPlaneMessage: Equatable, Sendable {
     case reportsWanted
     /// Needs ``FeatureVersion/livenessReports``.
     case liveness(LivenessReport)
+    /// The sender's setting, once per link. Needs ``FeatureVersion/reportedDurability``.
+    case durability(Durability)
 
     /// The numbers travel between nodes: append only.
     private enum Kind: UInt8 {
@@ -81,6 +83,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case sameReports = 50
         case reportsWanted = 51
         case liveness = 56
+        case durability = 80
     }
 
     private var kind: Kind {
@@ -108,6 +111,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .sameReports: .sameReports
         case .reportsWanted: .reportsWanted
         case .liveness: .liveness
+        case .durability: .durability
         }
     }
 
@@ -134,6 +138,7 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .removed, .reportsWanted, .masterHeartbeat: break
         case .sameReports(let checksum): bytes.append(littleEndian: checksum)
         case .liveness(let report): report.encode(into: &bytes)
+        case .durability(let durability): bytes.append(durability.rawValue)
         case .labels(let labels): labels.encode(into: &bytes)
         case .distances(let roundTrips):
             bytes.append(littleEndian: UInt32(roundTrips.count))
@@ -213,6 +218,9 @@ package enum ControlPlaneMessage: Equatable, Sendable {
         case .reportsWanted: self = .reportsWanted
         case .liveness: self = .liveness(try LivenessReport(reading: &reader))
         case .masterHeartbeat: self = .masterHeartbeat
+        case .durability:
+            self = .durability(
+                Durability(rawValue: try reader.read(UInt8.self, "durability")) ?? .periodic)
         case .labels: self = .labels(try NodeLabels(reading: &reader))
         case .distances:
             var roundTrips = SortedMap<NodeID, Int>()

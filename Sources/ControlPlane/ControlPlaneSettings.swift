@@ -10,6 +10,12 @@ package struct ControlPlaneSettings: Sendable {
     package var bootstrapsAlone = true
     /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
     package var mayHaveLostData = false
+    /// Why `martlet cluster init` is refused, if it is.
+    package var bootstrapObjection: String?
+    /// The nodes that this node's forced recoveries have abandoned.
+    package var abandonedPeers: [NodeID] = []
+    /// Whether `proxy.secret` is set.
+    package var acceptsProxies = false
     /// The path of the node's data directory, for people; `nil` where there is none.
     package var dataDirectory: String?
     /// As the data directory has it; `nil` if the shell keeps none, and the node neither reports its liveness nor vouches.

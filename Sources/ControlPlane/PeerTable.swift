@@ -12,6 +12,8 @@ struct PeerTable: Sendable {
     private(set) var shownStarts = StartHistory()
     /// The highest feature version in common with each peer, as of its last link.
     private(set) var featureVersions = SortedMap<NodeID, UInt16>()
+    /// What each peer has reported last.
+    private(set) var durabilities = SortedMap<NodeID, Durability>()
     /// The peers whose latency this node measures.
     private(set) var probed: [NodeID] = []
     /// The nodes that the event loops know to be unreachable.
@@ -26,6 +28,11 @@ struct PeerTable: Sendable {
 
     mutating func record(featureVersion: UInt16, of peer: NodeID) {
         featureVersions[peer] = featureVersion
+        if featureVersion < FeatureVersion.reportedDurability { durabilities[peer] = nil }
+    }
+
+    mutating func record(durability: Durability, of peer: NodeID) {
+        durabilities[peer] = durability
     }
 
     func send(

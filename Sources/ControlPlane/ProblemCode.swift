@@ -12,6 +12,8 @@ package enum ProblemCode: String, Sendable {
     case suspiciousSetting = "suspicious-setting"
     case unresolvedHost = "unresolved-host"
     case outdatedRelease = "outdated-release"
+    case outdatedProxy = "outdated-proxy"
+    case mixedDurability = "mixed-durability"
 
     // Availability
     case noFaultTolerance = "no-fault-tolerance"

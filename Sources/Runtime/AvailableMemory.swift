@@ -7,8 +7,11 @@ package struct AvailableMemory: Equatable, Sendable {
     /// Whether it is the limit of a cgroup, and not all that the machine has.
     package var isOfCgroup: Bool
 
-    /// What a process needs beside its data and its entry caches.
-    private static let processByteCount = 64 << 20
+    /// The sizing rule of docs/capacity.md leaves the process at least this much beside its data.
+    private static let leastReserveByteCount = 256 << 20
+    /// What the process needs once, and what each event loop needs beside its entry cache.
+    private static let processByteCount = 128 << 20
+    private static let loopByteCount = 64 << 20
 
     package init(byteCount: Int, isOfCgroup: Bool) {
         self.byteCount = byteCount
@@ -34,7 +37,7 @@ package struct AvailableMemory: Equatable, Sendable {
         }
     }
 
-    /// What a node's data may take, in whole megabytes: three quarters of the node's share. It is less where the rest
+    /// What a node's data may take, in whole megabytes: the node's share divided by 1.4. It is less where the rest
     /// wouldn't be enough for the process, but at least a quarter.
     ///
     /// - Parameters:
@@ -44,8 +47,18 @@ package struct AvailableMemory: Equatable, Sendable {
     /// - Returns: Bytes; never 0, which would mean no limit.
     package func dataLimit(_ limits: NodeLimits, loopCount: Int, nodeCount: Int = 1) -> Int {
         let share = byteCount / nodeCount
-        let rest = max(share / 4, limits.entryCacheByteCount * loopCount + Self.processByteCount)
-        return max(1, max(share / 4, share - rest) >> 20) << 20
+        let perLoop = entryCacheLimit(limits, loopCount: loopCount) + Self.loopByteCount
+        let reserve = max(Self.leastReserveByteCount, Self.processByteCount + perLoop * loopCount)
+        return max(1, max(share / 4, min(share * 5 / 7, share - reserve)) >> 20) << 20
+    }
+
+    /// The size of each event loop's entry cache. By default, all of them together take at most an eighth of the memory.
+    package func entryCacheLimit(_ limits: NodeLimits, loopCount: Int) -> Int {
+        let configured = limits.entryCacheByteCount
+        guard configured == NodeSettings.standard.limits.entryCacheByteCount else {
+            return configured
+        }
+        return min(configured, max(1 << 20, byteCount / 8 / loopCount))
     }
 
     /// Parses a file with a single value, or version 1's `memory.stat`, which also covers ancestors that aren't mounted.

@@ -144,6 +144,7 @@ final class ControlPlaneShell {
     func proxyTraffic(now: Instant) -> ProxyActivity { core.proxyTraffic.total(now: now) }
 
     func received(frame body: [UInt8], fromProxy route: ProxyRoute, now: Moment) {
+        core.noteProxy(at: route.host, featureVersion: route.featureVersion, now: now.boot)
         // The proxy polls again.
         guard reconciler == nil else { return }
         proxies.receive(
@@ -200,6 +201,10 @@ final class ControlPlaneShell {
 
     func refused(by node: NodeID, now: Moment) {
         core.refused(by: node, now: now, into: &effects)
+    }
+
+    func abandoned(by node: NodeID, now: Moment) {
+        core.abandoned(by: node, now: now, into: &effects)
     }
 
     func noteOldRelease(of node: NodeID, featureVersion: UInt16) {
@@ -295,6 +300,15 @@ final class ControlPlaneShell {
         return false
     }
 
+    /// A full disk must neither prevent a recovery nor keep an abandoned node running, so a failure is only logged.
+    private func recordAbandonment(_ write: (AbandonmentFiles) throws(SystemError) -> Void) {
+        do throws(SystemError) {
+            try write(AbandonmentFiles(directory: shell.context.directory.path))
+        } catch {
+            shell.context.log(.error, "the forced recovery can't be recorded: \(error)")
+        }
+    }
+
     private func carryOut(_ effect: ControlPlaneEffect, now: Moment) {
         switch effect {
         case .datagram(let address, let bytes):
@@ -311,6 +325,10 @@ final class ControlPlaneShell {
             identity = bytes
             identityDisk?.submit(bytes)
         case .persistLiveness(let offset, let bytes): livenessDisk?.submit((offset, bytes))
+        case .persistAbandonedPeers(let peers):
+            recordAbandonment { files throws(SystemError) in try files.record(peers: peers) }
+        case .persistAbandonment(let reason):
+            recordAbandonment { files throws(SystemError) in try files.record(reason: reason) }
         case .post(let message, .loop(ProxyHost.loopNumber)): proxies.relay(message, into: &effects)
         case .post(.parametersChanged(MetadataReconciler.ticket, _, _), .loop(0)):
             reconciler?.committed()

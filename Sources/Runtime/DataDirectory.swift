@@ -14,6 +14,7 @@ import Topology
 /// election-timeout see ``PromiseFile``
 /// copy-marker      see ``CopyMarker``
 /// liveness         see ``LivenessFile``
+/// abandoned        see ``AbandonmentFiles``, also for abandoned-peers
 /// declared         see ``MetadataReconciler``
 /// commit-marks     see ``Archive``
 /// history-start    see ``HistoryStart``
@@ -32,6 +33,8 @@ final class DataDirectory: Sendable {
     /// What the identity file held; `nil` in a new directory.
     let identity: [UInt8]?
     let startDoubt: StartDoubt?
+    /// The nodes that this node's forced recoveries had abandoned when it started.
+    let abandonedPeers: [NodeID]
     private let lock: LockFile
 
     var identityPath: String { path + "/identity" }
@@ -50,6 +53,7 @@ final class DataDirectory: Sendable {
             throw .directoryUnusable(path: path, error)
         }
         lock = try LockFile(directory: path)
+        abandonedPeers = try Self.readAbandonment(path)
         let isCopy: Bool
         do throws(SystemError) {
             identity =
@@ -82,6 +86,20 @@ final class DataDirectory: Sendable {
             }
             throw .directoryUnusable(path: path, error)
         }
+    }
+
+    /// Refuses the directory of an abandoned node, and otherwise returns the peers that it has abandoned.
+    private static func readAbandonment(_ path: String) throws(StartError) -> [NodeID] {
+        let files = AbandonmentFiles(directory: path)
+        let reason: String?
+        let peers: [NodeID]
+        do throws(SystemError) {
+            (reason, peers) = (try files.reason(), try files.peers())
+        } catch {
+            throw .directoryUnusable(path: path, error)
+        }
+        if let reason { throw .identity(path: path, reason) }
+        return peers
     }
 
     /// The identity is written after the WALs' directories. So a directory that is missing was lost, and with

@@ -9,6 +9,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
     case noCommonFeatureVersion(ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>)
     case otherCluster(ours: ClusterID, theirs: ClusterID)
     case otherNode(expected: NodeID, found: NodeID)
+    case otherArchitecture(ours: Architecture, theirs: Architecture)
     /// The address leads back to this node, or the other end is a copy of it.
     case ourselves
     /// Its proof doesn't fit our secret.
@@ -35,6 +36,7 @@ package enum HandshakeFailure: Error, Equatable, Sendable {
         case .ourselves: 6
         case .wrongSecret: 7
         case .refused, .turnedAway: 8
+        case .otherArchitecture: 21
         case .unwelcome(let reason): reason.rawValue
         case .proxy(let reason): reason.rawValue
         }
@@ -60,6 +62,8 @@ extension HandshakeFailure: CustomStringConvertible {
             "it belongs to cluster \(theirs), this node to \(ours)"
         case .otherNode(let expected, let found):
             "node \(found) answers there, not node \(expected)"
+        case .otherArchitecture(let ours, let theirs):
+            "it runs on \(theirs), this node on \(ours): all nodes need the same CPU architecture"
         case .ourselves:
             "it has this node's own id"
         case .wrongSecret:
@@ -70,6 +74,7 @@ extension HandshakeFailure: CustomStringConvertible {
             case .otherProcess: "an earlier process of that node is still connected"
             case .contradiction: "its Raft log conflicts with this node's"
             case .mutual: "it refuses this node"
+            case .abandoned: "a forced recovery has abandoned it"
             }
         case .turnedAway(let reason):
             switch reason {
@@ -77,6 +82,7 @@ extension HandshakeFailure: CustomStringConvertible {
             case .otherProcess: "it refused: an earlier process of this node is still connected"
             case .contradiction: "it refused: the two nodes' Raft logs conflict"
             case .mutual: "it refused: this node refuses it"
+            case .abandoned: "it refused: its forced recovery has abandoned this node"
             }
         case .proxy(let reason): reason.text
         case .refused(let code):
@@ -93,6 +99,7 @@ extension HandshakeFailure: CustomStringConvertible {
         case 5: "it was looking for another node"
         case 6: "it has the same node id"
         case 7: "its cluster secret differs"
+        case 21: "its CPU architecture differs from this node's"
         default: ProxyRefusal(rawValue: code)?.text ?? "reason \(code)"
         }
     }

@@ -223,6 +223,10 @@ package struct LinkHandshake: Sendable {
             if reader.remainingByteCount >= 8 {
                 identity.passwordMark = try reader.read(UInt64.self, "password mark")
             }
+            if !reader.isAtEnd {
+                identity.architecture = Architecture(
+                    rawValue: try reader.read(UInt8.self, "architecture"))
+            }
             peer = identity
             claimedNode = identity.isProxy ? nil : identity.node
         } catch {
@@ -242,6 +246,12 @@ package struct LinkHandshake: Sendable {
         if let ours = identity.cluster, let theirs = peer.cluster, ours != theirs {
             throw .otherCluster(ours: ours, theirs: theirs)
         }
+        // A proxy runs no scripts.
+        if let ours = identity.architecture, let theirs = peer.architecture, ours != theirs,
+            !peer.isProxy
+        {
+            throw .otherArchitecture(ours: ours, theirs: theirs)
+        }
         return peer
     }
 
@@ -253,6 +263,7 @@ package struct LinkHandshake: Sendable {
         ownHello += Crypto.publicKey(of: privateKey)
         if role == .initiator, identity.passwordMark != 0 {
             ownHello.append(littleEndian: identity.passwordMark)
+            if let architecture = identity.architecture { ownHello.append(architecture.rawValue) }
         }
         send(.hello, ownHello, into: &output)
     }

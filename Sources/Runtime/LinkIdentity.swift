@@ -18,6 +18,8 @@ package struct LinkIdentity: Equatable, Sendable {
     /// Tells whether two nodes want the same password of their clients, and not which one. 0: of an older version, or on
     /// the end that is connected to.
     package var passwordMark: UInt64 = 0
+    /// `nil` from an earlier release, and on the end that is connected to.
+    package var architecture: Architecture?
     /// Whether it is a proxy, which proves `proxy.secret` instead of the cluster's.
     package var isProxy = false
 

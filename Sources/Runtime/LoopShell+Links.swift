@@ -18,6 +18,7 @@ extension LoopShell {
             node: nodeID, starts: starts, loop: UInt16(index), kind: kind)
         identity.passwordMark = secrets[0].mark(
             ofPassword: context.configuration.settings.passwordBytes)
+        identity.architecture = Architecture.current
         identity.isProxy = proxy != nil
         // Any node may answer at a seed's address, and must not take this link for the successor of the proxy's regular one.
         let isDiscovery = identity.isProxy && kind == .consensus

@@ -274,6 +274,7 @@ final class LoopShell {
                 }
             case .linkEnded(let node, let start): controlPlane?.linkEnded(from: node, start)
             case .refused(let node): controlPlane?.refused(by: node, now: now)
+            case .abandoned(let node): controlPlane?.abandoned(by: node, now: now)
             case .outdated(let node, let featureVersion):
                 controlPlane?.noteOldRelease(of: node, featureVersion: featureVersion)
             case .disconnect(let node): disconnect(node)

@@ -133,6 +133,9 @@ struct LoopThread: Sendable {
             addresses: listeners.advertised(configuration.advertised))
         settings.bootstrapsAlone = configuration.bootstrapsAlone
         settings.mayHaveLostData = configuration.mayHaveLostData
+        settings.bootstrapObjection = configuration.bootstrapObjection
+        settings.abandonedPeers = context.directory.abandonedPeers
+        settings.acceptsProxies = configuration.settings.proxySecret != nil
         settings.holdsFeatureVersion = configuration.holdsFeatureVersion
         settings.dataDirectory = context.directory.path
         settings.liveness = LivenessFile(directory: context.directory.path).read()

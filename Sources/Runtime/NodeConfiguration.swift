@@ -48,6 +48,8 @@ package struct NodeConfiguration: Sendable {
     package var bootstrapsAlone = true
     /// Whether an empty node may be a former member of a cluster, and so looks for that before it bootstraps one.
     package var mayHaveLostData = false
+    /// Why `martlet cluster init` is refused, if it is.
+    package var bootstrapObjection: String?
     /// See ``RaftSettings/promiseLimitMilliseconds``.
     var promiseLimitMilliseconds = Int.max
     /// If it is set, the limit of memory follows from it, whatever ``settings`` says.

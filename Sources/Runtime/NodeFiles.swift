@@ -7,6 +7,7 @@ package enum NodeFiles {
         "LOCK", "layout", "identity", "election-timeout", "copy-marker", "liveness", "declared",
         CommitMarks.fileName, HistoryStart.fileName, CrashMark.fileName,
         "rdb-fingerprint", "redis-files", "redis-layout", "import-incomplete",
+        "abandoned", "abandoned-peers",
     ]
 
     package static func contains(_ name: String) -> Bool {

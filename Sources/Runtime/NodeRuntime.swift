@@ -99,6 +99,9 @@ package final class NodeRuntime: Sendable {
                 + (available.isOfCgroup ? "the process's cgroup allows" : "the machine has")
                 + " (limits.max-memory is \"auto\")"
         }
+        configuration.settings.limits.entryCacheByteCount =
+            (configuration.availableMemory ?? .current())
+            .entryCacheLimit(configuration.settings.limits, loopCount: loopCount)
         let limit = configuration.settings.limits.memoryByteCount
         let size =
             limit == 0

@@ -211,6 +211,7 @@ final class OutgoingLink {
             fail("\(error)", in: error, now: SystemClock.now().boot)
             switch error {
             case .turnedAway(.oldCopy): shell.mailboxes[0].post(.refused(by: peer.node))
+            case .turnedAway(.abandoned): shell.mailboxes[0].post(.abandoned(by: peer.node))
             case .noCommonFeatureVersion(let ours, let theirs)
             where theirs.upperBound < ours.lowerBound:
                 shell.mailboxes[0].post(.outdated(peer.node, featureVersion: theirs.upperBound))

@@ -28,6 +28,8 @@ enum ShellMail: Sendable {
     case linkEnded(NodeID, ProcessStart)
     /// To loop 0: the node refuses this one, as if on an old copy of its data directory.
     case refused(by: NodeID)
+    /// To loop 0: the node's forced recovery has abandoned this one.
+    case abandoned(by: NodeID)
     /// To loop 0: the node runs a release that is too old for the cluster: it knows nothing above this feature version.
     case outdated(NodeID, featureVersion: UInt16)
     /// Close what the node has connected to this loop.

@@ -48,8 +48,13 @@ extension Bootstrap {
         if let obstacle = existingCluster.obstacle { return obstacle }
         guard needsInit else { return Self.probing }
         let cause =
-            settings.cluster.isBootstrapManual
-            ? "cluster.bootstrap is \"manual\"" : "members of an existing cluster have contacted it"
+            if !settings.cluster.isBootstrapManual {
+                "members of an existing cluster have contacted it"
+            } else if settings.cluster.seeds.isEmpty {
+                "cluster.bootstrap is \"manual\""
+            } else {
+                "seeds don't bootstrap a cluster by themselves"
+            }
         return Obstacle(
             "this node has no data, and \(cause)",
             remedy:

@@ -61,6 +61,7 @@ enum ControlPlaneFuzz {
                     let identity = try? NodeIdentity(decoding: file, clusterName: "fuzz")
                     try expect(identity != nil, "an identity file that can't be read: \(file)")
                     controlPlane.identityPersisted(now: now, into: &effects)
+                case .persistAbandonedPeers, .persistAbandonment: break
                 case .links, .persistLiveness, .post, .log, .stop, .end: break
                 }
             }

@@ -316,6 +316,7 @@ final class ControlPlaneWorld {
             let earliest = machines[index].writes.last?.at ?? millisecond
             machines[index].writes.append((earliest + generator.below(30), bytes))
         case .persistLiveness: break
+        case .persistAbandonedPeers, .persistAbandonment: break
         case .post(let message, _): receive(message, by: index, sender)
         case .log(let level, let text):
             if level >= .warning { machines[index].warnings.append(text) }

@@ -17,16 +17,26 @@ import Testing
     }
 
     @Test(
-        "is three quarters, less where the process needs the rest, and at least a quarter",
+        "is the memory divided by 1.4, less where the process needs the rest, and at least a quarter",
         arguments: [
-            (8192, 1, 1, 6144), (1024, 1, 1, 768), (400, 1, 1, 272), (1024, 8, 1, 448),
-            (128, 1, 1, 32), (1024, 64, 1, 256), (8192, 1, 4, 1536), (1024, 1, 4, 128),
+            (8192, 1, 1, 5851), (1024, 1, 1, 731), (512, 1, 1, 256), (400, 1, 1, 144),
+            (1024, 4, 1, 512),
+            (128, 1, 1, 32), (1024, 64, 1, 256), (8192, 1, 4, 1462), (1024, 1, 4, 64),
             (2, 1, 1, 1),
         ])
     func limit(megabytes: Int, loopCount: Int, nodeCount: Int, expected: Int) {
         let available = AvailableMemory(byteCount: megabytes << 20, isOfCgroup: false)
         let limit = available.dataLimit(NodeLimits(), loopCount: loopCount, nodeCount: nodeCount)
         expect(limit, equals: expected << 20)
+    }
+
+    @Test("shrinks only the default entry cache on a small machine") func entryCache() {
+        let small = AvailableMemory(byteCount: 256 << 20, isOfCgroup: true)
+        var limits = NodeLimits()
+        expect(Self.machine.entryCacheLimit(limits, loopCount: 4), equals: 64 << 20)
+        expect(small.entryCacheLimit(limits, loopCount: 2), equals: 16 << 20)
+        limits.entryCacheByteCount = 100 << 20
+        expect(small.entryCacheLimit(limits, loopCount: 2), equals: 100 << 20)
     }
 
     @Test("goes by the least limit of the cgroup and its ancestors") func ancestors() {

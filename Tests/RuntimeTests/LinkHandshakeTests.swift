@@ -123,6 +123,23 @@ import Topology
         #expect(throws: FrameFailure.forged) { try other.open(sent.span) { _ in } }
     }
 
+    @Test(
+        "nodes of different architectures refuse each other, but accept a release that doesn't tell"
+    )
+    func architectures() throws {
+        func run(_ theirs: Architecture?) -> Outcome {
+            var (dialer, listener) = (Self.identity(node: 1), Self.identity(node: 2))
+            (dialer.passwordMark, dialer.architecture, listener.architecture) = (7, theirs, .amd64)
+            return Self.run(Self.initiator(dialer), Self.acceptor(listener))
+        }
+        expect(
+            run(.arm64).acceptor, equals: .failure(.otherArchitecture(ours: .amd64, theirs: .arm64))
+        )
+        expect(run(.arm64).initiator, equals: .failure(.refused(21)))
+        try expect(run(.amd64).acceptor?.get().peer.passwordMark, equals: 7)
+        try expect(run(nil).acceptor?.get().peer.passwordMark, equals: 7)
+    }
+
     @Test("an acceptor takes each of its secrets, and an initiator proves only its first")
     func severalSecrets() throws {
         let other = ClusterSecret(Array("another".utf8))

@@ -41,7 +41,7 @@ import Topology
         for loopCount in [2, 1] {
             configuration.settings.loopCount = loopCount
             let node = try NodeRuntime.start(configuration)
-            expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(320 << 20)"))
+            expect(try TestNode.ask(node, "CONFIG GET maxmemory").contains("\(192 << 20)"))
             node.requestStop()
             expect(node.run(), equals: .requested)
         }

@@ -30,7 +30,7 @@ def default_limit(nodes: LocalCluster) -> None:
     shared = plain(nodes).info("memory")["maxmemory"]
     with cluster(1) as alone:
         whole = plain(alone).info("memory")
-    assert 0 < whole["maxmemory"] <= 0.75 * whole["total_system_memory"], whole
+    assert 0 < whole["maxmemory"] <= whole["total_system_memory"] / 1.4, whole
     assert 0 < shared <= whole["maxmemory"] / 3, (shared, whole)
     with cluster(1, ["limits.max-memory=0"]) as unlimited:
         assert "data memory limit: unlimited, by limits.max-memory" in log(unlimited)

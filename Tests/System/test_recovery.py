@@ -6,7 +6,7 @@ import subprocess
 
 import redis
 
-from harness import MARTLET, Suite, client_of, cluster, wait_until
+from harness import MARTLET, Suite, admin, client_of, cluster, wait_until
 from test_replacement import finished, joined, replace, topology
 
 COUNT = 300
@@ -99,6 +99,84 @@ def learner_ahead():
                    and recover(asked, "--yes").returncode == 0, 30, "the shards recover")
         wait_until(lambda: add_user("after") and "after" in users(voter), 30, "the metadata accepts changes")
         assert sorted(users(voter)) == ["after", "before", "default"], users(voter)
+
+
+def force_recovery(nodes, number):
+    wait_until(lambda: recover(nodes.nodes[number - 1], "--yes").returncode == 0, 60, f"node {number} recovers")
+
+
+def wait_stopped(nodes, *numbers):
+    wait_until(lambda: all(nodes.local("status")[number - 1]["pid"] is None for number in numbers), 20, f"nodes {numbers} stop")
+
+
+def start_again(nodes, number):
+    return subprocess.run([MARTLET, "serve", "--config", nodes.path / f"node-{number}/node.toml"], capture_output=True, text=True, timeout=60)
+
+
+def write(nodes, number, value):
+    def is_written():
+        with contextlib.suppress(redis.RedisError), client_of(nodes, number) as client:
+            return client.set("side", value)
+
+    wait_until(is_written, 30, f"node {number} takes a write")
+
+
+@suite.test
+def abandoned_nodes():
+    """abandoned nodes stop when they meet a survivor that has restarted meanwhile, and stay stopped without it"""
+    with cluster(3, ("cluster.shards=2", "journal.segment-size=1mb")) as nodes:
+        for number in (2, 3):
+            nodes.kill(number)
+        force_recovery(nodes, 1)
+        write(nodes, 1, "survivor")
+        nodes.kill(1)
+        for number in (2, 3):
+            nodes.restart(number)
+        write(nodes, 2, "abandoned")
+        nodes.restart(1)
+        wait_stopped(nodes, 2, 3)
+        wait_until(lambda: admin(nodes.nodes[0], "/readyz")[0] == 200, 30, "the survivor serves")
+        assert client_of(nodes, 1).getset("side", "later") == "survivor"
+        nodes.kill(1)
+        for number in (2, 3):
+            done = start_again(nodes, number)
+            assert done.returncode == 65 and "was abandoned" in done.stderr, done
+
+
+@suite.test
+def both_sides_recovered():
+    """if both sides have forced a recovery, both stop, and the operator can keep one"""
+    with cluster(3, ("cluster.shards=2", "journal.segment-size=1mb")) as nodes:
+        for number in (2, 3):
+            nodes.kill(number)
+        force_recovery(nodes, 1)
+        write(nodes, 1, "first")
+        nodes.kill(1)
+        nodes.restart(2)
+        force_recovery(nodes, 2)
+        write(nodes, 2, "second")
+        nodes.local("restart", 1, check=False)
+        wait_stopped(nodes, 1, 2)
+        assert "Both sides" in start_again(nodes, 1).stderr
+        (nodes.path / "node-2/data/abandoned").unlink()
+        nodes.restart(2)
+        wait_until(lambda: admin(nodes.nodes[1], "/readyz")[0] == 200, 30, "the chosen side serves")
+        assert client_of(nodes, 2).get("side") == "second"
+
+
+@suite.test
+def last_replica():
+    """a node with a shard's last replica is not abandoned, so that it can return"""
+    with cluster(3, ("cluster.shards=3", "cluster.replicas=1", "journal.segment-size=1mb"), settled=False) as nodes:
+        keys = {f"key:{number}": b"value" for number in range(30)}
+        with redis.RedisCluster("127.0.0.1", nodes.nodes[0]["cluster_port"]) as client:
+            client.mset_nonatomic(keys)
+        for number in (2, 3):
+            nodes.kill(number)
+        wait_until(lambda: "Bring back one of their nodes" in recover(nodes.nodes[0], "--yes").stderr, 60, "the other shards recover")
+        nodes.restart(2)
+        wait_until(lambda: "link to node" in (nodes.path / "node-2/node.log").read_text().rpartition(" starting in ")[2], 30, "it is admitted")
+        assert nodes.local("status")[1]["state"] == "running" and not (nodes.path / "node-1/data/abandoned-peers").exists()
 
 
 if __name__ == "__main__":

@@ -60,6 +60,8 @@ package struct ClusterCheck {
             ProblemCode.noFaultTolerance.rawValue, ProblemCode.recoveryWindowShrunk.rawValue,
             ProblemCode.tooManyClients.rawValue, ProblemCode.spreadRefusals.rawValue,
             ProblemCode.spreadStalled.rawValue,
+            // These last until a rolling change is complete.
+            ProblemCode.outdatedProxy.rawValue, ProblemCode.mixedDurability.rawValue,
         ]
         let problems = (report.problems ?? []).filter {
             $0.severity != .note && !tolerated.contains($0.code)

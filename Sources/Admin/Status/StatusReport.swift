@@ -34,7 +34,7 @@ package struct StatusReport: Codable, Equatable, Sendable {
         var sentinelMaster: String?
         /// When the last recorded backup began, in milliseconds since 1970; absent if there is none.
         package var lastBackup: Int64?
-        /// The databases that `durability-databases` makes periodic, by number or as `sharded`; absent if there are none.
+        /// The periodic databases (all, if any node has that `durability`), by number or as `sharded`; absent if there are none.
         var periodicDatabases: [String]?
         /// The window that every shard has on some reachable replica; absent without `journal.retention`.
         package var recovery: Recovery?

@@ -1,3 +1,5 @@
+import Primitives
+
 /// A status report as a person reads it.
 package struct StatusTable {
     private let report: StatusReport
@@ -20,7 +22,8 @@ package struct StatusTable {
                 .joined(separator: "\n")
         }
         let durability = report.cluster.periodicDatabases.map {
-            "periodic databases (acknowledged before the fsync): \($0.joined(separator: ", "))"
+            "periodic databases (acknowledged before the fsync): "
+                + ($0.count == DatabaseID.all.count ? "all" : $0.joined(separator: ", "))
         }
         let heading = [header, durability, report.backupLine(now: now), report.spread?.text]
             .compactMap { $0 }

@@ -437,6 +437,8 @@ final class World {
             process.starts = starts
             keep(links, process, life)
         case .disconnect(let node): disconnect(node, from: life)
+        // Only nodes whose disks are gone are abandoned here.
+        case .persistAbandonedPeers, .persistAbandonment: break
         case .persistIdentity(let bytes):
             submit(
                 .replace(name: SimulatedNode.identityFile, bytes: bytes), life,
