@@ -37,7 +37,8 @@ x-settings: &settings
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
   MARTLET_LISTEN_ADMIN: ${CONSOLE:-127.0.0.1}:7080
   MARTLET_LISTEN_SENTINEL: "[::]:26379"
-  # The data memory limit, within mem_limit; three quarters without this line. The process needs more: docs/capacity.md, Memory.
+  MARTLET_LISTEN_REPLICA: "[::]:6380"
+  # The data memory limit, within mem_limit. The process needs the rest: docs/capacity.md, Memory.
   MARTLET_LIMITS_MAX_MEMORY: 600mb
   MARTLET_SECURITY_PASSWORD: ${PASSWORD:?is what clients must give; see the top of compose.yaml}
 

@@ -74,7 +74,7 @@ def test_settings_reach_the_program_unchanged(tmp_path):
     subprocess.run([MARTLET, "serve", "--check"], env=expected, cwd=tmp_path, check=True)
 
 
-@pytest.mark.parametrize(("memory", "limit"), [("1.5Gi", "900mb"), ("512Mi", "300mb"), ("2G", "1117mb")])
+@pytest.mark.parametrize(("memory", "limit"), [("1.5Gi", "900mb"), ("512Mi", "256mb"), ("256Mi", "64mb"), ("2G", "1117mb")])
 def test_the_data_limit_follows_any_memory_quantity(memory, limit):
     assert variables(render(resources={"limits": {"memory": memory}}))["MARTLET_LIMITS_MAX_MEMORY"] == limit
 
@@ -82,6 +82,19 @@ def test_the_data_limit_follows_any_memory_quantity(memory, limit):
 @pytest.mark.parametrize("limit", ["900mb", "1g", "auto", 0])
 def test_a_data_limit_within_the_pod_is_kept(limit):
     assert variables(render(settings={"limits": {"max-memory": limit}}))["MARTLET_LIMITS_MAX_MEMORY"] == str(limit)
+
+
+def test_only_the_trial_shares_hosts():
+    def affinity(*options):
+        return render(*options)["StatefulSet"]["spec"]["template"]["spec"].get("affinity", {})
+
+    assert affinity()["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0]["topologyKey"] == "kubernetes.io/hostname"
+    assert "podAntiAffinity" not in affinity(f"--values={CHART}/values-trial.yaml")
+
+
+def test_the_replica_port_opens_with_the_sentinel_port():
+    assert "MARTLET_LISTEN_REPLICA" not in variables(render())
+    assert variables(render(sentinel={"enabled": True}))["MARTLET_LISTEN_REPLICA"] == "[::]:6380"
 
 
 def test_the_client_service_can_be_a_load_balancer():

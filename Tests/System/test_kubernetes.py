@@ -298,7 +298,7 @@ def test_the_manifests_apply_over_those_of_earlier_releases(api):
     pods.finish(2, 1, 0, image=f"martlet:{tag}")
 
 
-@pytest.mark.parametrize(("zones", "expected"), [("ab", [1, 2]), ("aaaaaabc", [1, 1, 1])], ids=["two-workers", "uneven-zones"])
+@pytest.mark.parametrize(("zones", "expected"), [("ab", [1, 1]), ("aaaaaabc", [1, 1, 1])], ids=["two-workers", "uneven-zones"])
 def test_the_scheduler_spreads_pods_over_workers_and_zones(api, zones, expected):
     pods = Pods(api)
     pool = {"pool": pods.namespace}
@@ -314,9 +314,14 @@ def test_the_scheduler_spreads_pods_over_workers_and_zones(api, zones, expected)
     spec = template["spec"] | {"schedulerName": "real", "nodeSelector": pool, "containers": [{"name": "martlet", "image": "martlet"}]}
     for ordinal in range(3):
         api.call("POST", f"{pods.core}/pods", {"metadata": template["metadata"] | {"name": f"martlet-{ordinal}"}, "spec": spec})
+
+    def is_decided(pod):
+        return "nodeName" in pod["spec"] or any(condition.get("reason") == "Unschedulable" for condition in pod["status"].get("conditions", []))
+
     with api.scheduler("real"):
-        wait_until(lambda: all("nodeName" in pod["spec"] for pod in pods.all().values()), 30, "all pods are scheduled")
-    assert sorted(collections.Counter(hosts[pod["spec"]["nodeName"]] for pod in pods.all().values()).values()) == expected
+        wait_until(lambda: all(map(is_decided, pods.all().values())), 30, "all pods are scheduled or refused")
+    placed = [hosts[pod["spec"]["nodeName"]] for pod in pods.all().values() if "nodeName" in pod["spec"]]
+    assert sorted(collections.Counter(placed).values()) == expected
 
 
 class TestChart:

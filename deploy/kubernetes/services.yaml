@@ -13,6 +13,7 @@ spec:
     - {name: plain, port: 6379}
     - {name: cluster, port: 7000}
     - {name: sentinel, port: 26379}
+    - {name: replica, port: 6380}
     - {name: peer, port: 17000}
     - {name: peer-udp, port: 17000, protocol: UDP}
     - {name: metrics, port: 7081}
@@ -30,3 +31,4 @@ spec:
     - {name: plain, port: 6379}
     - {name: cluster, port: 7000}
     - {name: sentinel, port: 26379}
+    - {name: replica, port: 6380}

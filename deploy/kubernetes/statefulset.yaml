@@ -52,6 +52,12 @@ spec:
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: {app.kubernetes.io/name: martlet}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: martlet}
       containers:
         - name: martlet
           image: martlet
@@ -59,6 +65,7 @@ spec:
             - {name: plain, containerPort: 6379}
             - {name: cluster, containerPort: 7000}
             - {name: sentinel, containerPort: 26379}
+            - {name: replica, containerPort: 6380}
             - {name: peer, containerPort: 17000}
             - {name: peer-udp, containerPort: 17000, protocol: UDP}
             - {name: metrics, containerPort: 7081}
@@ -70,6 +77,7 @@ spec:
             - {name: MARTLET_ADVERTISE_HOST, value: $(POD_NAME).martlet.$(POD_NAMESPACE).svc}
             - {name: MARTLET_NODE_NAME, value: $(POD_NAME)}
             - {name: MARTLET_LISTEN_SENTINEL, value: "[::]:26379"}
+            - {name: MARTLET_LISTEN_REPLICA, value: "[::]:6380"}
             # The nodes that bootstrap the cluster. It stays like this when there are more replicas later.
             - name: MARTLET_CLUSTER_SEEDS
               value: "martlet-0.martlet.$(POD_NAMESPACE).svc:17000,\
@@ -81,8 +89,7 @@ spec:
             - {name: MARTLET_SECURITY_PASSWORD, value: "file:/run/secrets/martlet/password"}
             # For commands such as `martlet backup --out -`: the root file system is read-only.
             - {name: TMPDIR, value: /data}
-            # The data memory limit, within the memory limit below; three quarters without this line. The process needs more:
-            # docs/capacity.md, Memory.
+            # The data memory limit, within the memory limit below. The process needs the rest: docs/capacity.md, Memory.
             - {name: MARTLET_LIMITS_MAX_MEMORY, value: 600mb}
           # A node that starts replays its WAL first, which may take a while.
           startupProbe:

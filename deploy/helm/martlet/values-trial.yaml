@@ -1,4 +1,5 @@
 # Three small nodes that fit on a laptop's one-host Kubernetes.
+separateHosts: false
 resources:
   requests: {cpu: 50m}
   limits: {memory: 384Mi}

@@ -16,7 +16,8 @@ replicas: 3
 
 resources:
   requests: {cpu: "1"}
-  # In Mi, Gi, M or G; also the default request. Data may use 600 MiB of each GiB, unless settings.limits.max-memory is set.
+  # In Mi, Gi, M or G; also the default request. Data may use 600 MiB of each GiB, leaving at least 256 MiB,
+  # unless settings.limits.max-memory is set.
   limits: {memory: 1Gi}
 
 # Fixed at installation.
@@ -54,8 +55,8 @@ rolloutPolicies: true
 # RollingUpdate is safe only with those policies. Without them, choose OnDelete.
 updateStrategy: RollingUpdate
 
-# Never put two nodes on one host, even during a drain. Recommended for production.
-separateHosts: false
+# Never put two nodes on one host, even during a drain. Needs a host for each node.
+separateHosts: true
 zones:
   # Require an even spread over at least three zones. From Kubernetes 1.35, also set node.zone.
   enabled: false
@@ -75,8 +76,8 @@ sentinel:
   masterName: mymaster
   # Require the Secret's `sentinel-password` on that port.
   auth: false
-  # Open the read-only port 6380, which Sentinel clients see as a replica.
-  replicaReads: false
+  # Also open the read-only port 6380, which Sentinel clients see as a replica. StackExchange.Redis needs it.
+  replicaReads: true
 
 proxy:
   # Accept proxies, and publish a patch that adds the sidecar to an application.

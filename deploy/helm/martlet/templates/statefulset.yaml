@@ -141,9 +141,8 @@ spec:
             # For commands such as `martlet backup --out -`: the root file system is read-only.
             - {name: TMPDIR, value: /data}
             {{- if not (hasKey (.Values.settings.limits | default dict) "max-memory") }}
-            # The data memory limit, within the memory limit below; three quarters without this line. The process needs more:
-            # docs/capacity.md, Memory.
-            - {name: MARTLET_LIMITS_MAX_MEMORY, value: {{ div (mul $mebibytes 600) 1024 }}mb}
+            # The data memory limit, within the memory limit below. The process needs the rest: docs/capacity.md, Memory.
+            - {name: MARTLET_LIMITS_MAX_MEMORY, value: {{ min (div (mul $mebibytes 600) 1024) (sub $mebibytes 256) | max (div $mebibytes 4) }}mb}
             {{- end }}
             {{- include "martlet.variables" (list "MARTLET" .Values.settings) | replace "\n" (nindent 12 "") }}
           # A node that starts replays its WAL first, which may take a while.
