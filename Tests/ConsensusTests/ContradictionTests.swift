@@ -28,6 +28,15 @@ import Testing
     private static let heartbeat = RaftMessage.Body.heartbeat(
         .init(commitIndex: .zero, clock: 0, round: 1))
 
+    @Test("by forgetting acknowledged entries is repaired", arguments: [false, true])
+    func forgottenEntries(isBusy: Bool) {
+        var cluster = Self.led()
+        cluster.seed(3, terms: [], term: 1)
+        if isBusy { _ = cluster.propose(1, "c") }
+        cluster.run(300)
+        expect(cluster.group(3).commitIndex, equals: cluster.group(1).lastIndex)
+    }
+
     @Test("by leading in the leader's own term is ignored") func secondLeader() {
         var cluster = Self.led()
         cluster.receive(Self.message(Self.heartbeat, from: 3, to: 1))

@@ -49,6 +49,23 @@ struct CorruptionTests {
         return ranges
     }
 
+    @Test("a flipped bit in the last write is never overlooked", arguments: 0..<10 as Range<UInt64>)
+    func doubtsLastWrite(seed: UInt64) throws {
+        let life = try finishedLife(seed)
+        let link = try require(try life.chain().last)
+        let last = try require(try reader(link, life).headers(after: 0).last)
+        // The header's magic and segment ID, and the first record.
+        for place in [
+            0, 16, BatchHeader.byteCount - 1, min(BatchHeader.byteCount, last.batchByteCount - 1),
+        ] {
+            var disk = life.disk
+            disk.flip(.segment(link.sequence), at: last.offset + place, mask: 1)
+            let recovery = try recover(disk, life)
+            expect(
+                recovery.mayLackLastWrite || !recovery.report.corruptions.isEmpty, "byte \(place)")
+        }
+    }
+
     @Test(
         "a bit that turns over in what was on disk is found, and where",
         arguments: 0..<40 as Range<UInt64>)

@@ -41,6 +41,10 @@ import Topology
         (.gossip([1, 2]), "010102"),
         (.sameReports(258), "3202010000"), (.reportsWanted, "33"),
         (.labels(NodeLabels(zone: "a", weight: 2)), "3001000000610200"),
+        (
+            .liveness(LivenessReport(own: LivenessMark(era: 1, count: 2), remembered: nil)),
+            "38010000000000000002000000000000000000000000000000000000000000000000"
+        ),
         (.loopPorts([1, 258]), "110201000201"),
         (
             .register(NodeID(5), addresses),

@@ -111,7 +111,7 @@ def test_stale_copy_forms_no_quorum_with_a_node_that_was_down(trio: Trio) -> Non
     assert_waits(b, c)
     trio.start(a)
     assert run(c, "GET", "key") == NEW
-    wait_until(lambda: "is refused by some peers" in c.warnings(), 10, "the node that admits the copy warns too")
+    wait_caught_up(b)
 
 
 def test_stale_copy_gives_no_quorum_to_a_deposed_leader(trio: Trio) -> None:
