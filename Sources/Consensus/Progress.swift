@@ -23,6 +23,8 @@ struct Progress: Sendable {
     var sleepOffer: UInt8?
     /// The latest heartbeat round that the member answered.
     var answeredRound: UInt64 = 0
+    /// Whether its answer was part of the last quorum, so that it gets the next round for reads.
+    var isNearest = false
     /// For how long after that round the member refuses to vote.
     var promiseMilliseconds = 0
     /// A probe is under way, sent when this was the latest heartbeat round: the next waits for its

@@ -207,6 +207,8 @@ extension RaftGroup {
             }
             confirmRounds(now: now, into: &effects)
         }
+        // Rounds for reads follow each other so closely that any append in flight would look lost.
+        guard round <= reads.latestToAll else { return }
         let isStuck = followers[position].match == followers[position].matchAtHeartbeat
         followers[position].matchAtHeartbeat = followers[position].match
         switch followers[position].state {
@@ -283,7 +285,7 @@ extension RaftGroup {
             // The heir may still stand for election in this term. The next one has a lease again.
             return startElection(isTransfer: true, now: now, into: &effects)
         }
-        if now.boot >= heartbeatDue {
+        if reads.tickFindsStalledRound() || now.boot >= heartbeatDue {
             if maySleep(now: now) { return orderSleep(now: now, into: &effects) }
             broadcastHeartbeat(now: now, into: &effects)
         }

@@ -17,6 +17,34 @@ extension RaftGroup {
         return reads.confirmed >= round ? .now : .afterRound(round)
     }
 
+    /// Begins a round for reads, and returns its number. ``RaftEffect/readsConfirmed(through:)`` follows once a quorum has answered.
+    ///
+    /// It goes only to the followers that have formed the last quorum. If they don't answer, a tick sends a heartbeat to all.
+    package mutating func sendReadRound(now: Moment, into effects: inout [RaftEffect]) -> UInt64 {
+        precondition(role == .leader, "group \(group): a read round of a \(role)")
+        let round = reads.awaitNext()
+        if isAsleep {
+            wake(heardAt: now.boot, now: now, into: &effects)
+        } else {
+            let suffices = quorum.isReached { voter in
+                voter == replica || followerPosition(voter).map { followers[$0].isNearest } ?? false
+            }
+            sendRound(toAll: !suffices, now: now, into: &effects)
+        }
+        return round
+    }
+
+    /// Whether this leader and `voter` are a quorum in `term`.
+    ///
+    /// No later term had a leader when `voter` stated its own. So the statement confirms the reads that had begun by then.
+    package func isConfirmed(by voter: Member, in term: Term) -> Bool {
+        guard hasCommittedOwnTerm, term == self.term,
+            let position = followerPosition(voter.replica),
+            followers[position].member == voter
+        else { return false }
+        return quorum.isReached { $0 == replica || $0 == voter.replica }
+    }
+
     /// Whether no other leader can have been elected at `now`.
     ///
     /// It counts from when the newest confirmed round was sent: each voter that answered it refuses
@@ -52,12 +80,18 @@ extension RaftGroup {
     mutating func broadcastHeartbeat(
         idleLoop: UInt8? = nil, now: Moment, into effects: inout [RaftEffect]
     ) {
-        heartbeatDue = now.boot.advanced(milliseconds: settings.heartbeatMilliseconds)
-        let (round, promise) = reads.send(at: now.boot, settings)
+        sendRound(toAll: true, idleLoop: idleLoop, now: now, into: &effects)
+    }
+
+    private mutating func sendRound(
+        toAll: Bool, idleLoop: UInt8? = nil, now: Moment, into effects: inout [RaftEffect]
+    ) {
+        if toAll { heartbeatDue = now.boot.advanced(milliseconds: settings.heartbeatMilliseconds) }
+        let (round, promise) = reads.send(at: now.boot, toAll: toAll, settings)
         let heartbeat = RaftMessage.Heartbeat(
             commitIndex: commitIndex, clock: stamp(now: now), round: round)
-        for follower in followers {
-            var request = message(.heartbeat(heartbeat), to: follower.member, term: term)
+        for position in followers.indices where toAll || followers[position].isNearest {
+            var request = message(.heartbeat(heartbeat), to: followers[position].member, term: term)
             request.appliedIndex = applyBacklog.appliedIndex
             request.promiseMilliseconds = promise
             request.idleLoop = idleLoop
@@ -73,6 +107,13 @@ extension RaftGroup {
             if voter == replica { return latest }
             return followerPosition(voter).map { followers[$0].answeredRound } ?? 0
         }
+        if confirmed > reads.confirmed {
+            for position in followers.indices {
+                followers[position].isNearest =
+                    followers[position].answeredRound >= confirmed
+                    && configuration.hasVote(followers[position].member.replica)
+            }
+        }
         if reads.confirm(confirmed, now: now.boot) {
             effects.append(.readsConfirmed(through: confirmed))
         }
@@ -85,7 +126,7 @@ extension RaftGroup {
     /// Sets the lease to nine tenths of what a quorum of the present configuration has promised; clocks may differ in rate.
     mutating func updateLease() {
         leaseMilliseconds = settings.leaseMilliseconds
-        if settings.fault == .leaseIgnoresPromises { return }
+        if leaseMilliseconds == 0 || settings.fault == .leaseIgnoresPromises { return }
         let promised = quorum.highestReached(from: 0) { voter in
             if voter == replica { return Int(UInt16.max) }
             guard let position = followerPosition(voter),

@@ -5,8 +5,8 @@ package struct RaftSettings: Sendable {
     package var heartbeatMilliseconds: Int
     /// The least time without a leader before an election; the real one is drawn up to twice as long.
     package var electionMilliseconds: Int
-    /// The longest lease, counted from when a confirmed round was sent; the followers' promises may shorten it. With 0 there is no
-    /// lease: each read is confirmed by a round.
+    /// The longest lease, counted from when a confirmed round was sent; the followers' promises may shorten it. With 0, the default,
+    /// there is no lease: each read is confirmed by a quorum.
     package var leaseMilliseconds: Int
     /// Whether the host serves reads as a follower, instead of forwarding them.
     package var servesFollowerReads: Bool

@@ -14,6 +14,9 @@ struct ReadRounds: Sendable {
 
     /// The number of the last round sent; it never goes back, in any term.
     private(set) var latest: UInt64 = 0
+    /// The last of them that went to all followers.
+    private(set) var latestToAll: UInt64 = 0
+    private var latestAtTick: UInt64 = 0
     private(set) var confirmed: UInt64 = 0
     /// When the newest confirmed round was sent.
     private(set) var confirmedSent: Instant?
@@ -41,10 +44,11 @@ struct ReadRounds: Sendable {
     }
 
     /// Numbers a round that is being sent, and chooses the promise that it requests.
-    mutating func send(at instant: Instant, _ settings: RaftSettings) -> (
+    mutating func send(at instant: Instant, toAll: Bool, _ settings: RaftSettings) -> (
         round: UInt64, promiseMilliseconds: UInt16
     ) {
         latest += 1
+        if toAll { latestToAll = latest }
         if isNextAwaited {
             awaited.append(latest)
             isNextAwaited = false
@@ -53,6 +57,12 @@ struct ReadRounds: Sendable {
         let promise = promises.next(settings, now: instant)
         sent.append(Sent(round: latest, instant: instant, promiseMilliseconds: promise.relied))
         return (latest, promise.requested)
+    }
+
+    /// Called with each tick. Returns whether a round that not all followers got has been unanswered since the previous one.
+    mutating func tickFindsStalledRound() -> Bool {
+        defer { latestAtTick = latest }
+        return awaited.first.map { latestToAll < $0 && $0 <= latestAtTick } ?? false
     }
 
     /// No rounds follow for a while.

@@ -298,7 +298,8 @@ package struct Forwarding: ~Copyable {
                     positions.follow(term: term, of: group)
                 }
             case .batchReply(_, let bytes): batchReplies.append(bytes)
-            case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch:
+            case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch,
+                .vote:
                 break
             }
         }

@@ -13,6 +13,7 @@ package struct ForwardedRequest: Sendable {
     /// See ``Session/touchesKeys``.
     package var touchesKeys: Bool
     package var tracking: AttemptTracking?
+    package var ticket = ReadTicket.unissued
     /// Only while it is kept.
     package var bytes: [UInt8] = []
 
@@ -28,12 +29,12 @@ package struct ForwardedRequest: Sendable {
         self.tracking = tracking
     }
 
-    package init(_ item: ForwardFrame.OrdinaryRequest, bytes: [UInt8] = []) {
+    package init(_ item: ForwardFrame.OrdinaryRequest, _ ticket: ReadTicket, bytes: [UInt8] = []) {
         self.init(
             number: item.number.number, target: item.location, version: item.version,
             occasion: item.isSubrequest ? .subrequest : .first, touchesKeys: item.touchesKeys,
             tracking: item.unanswered.map { AttemptTracking(unanswered: $0) })
-        self.bytes = bytes
+        (self.ticket, self.bytes) = (ticket, bytes)
     }
 }
 

@@ -240,4 +240,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case tokensFallWithPeriodicEntries
     /// A replica that may have lost periodic entries votes as if it had not.
     case periodicEntriesWithoutAmnesia
+    /// A write that changes nothing is answered without confirmed leadership.
+    case dryRunUnconfirmed
+    /// A forwarded request counts as confirmed without its sender's vote.
+    case forwardedReadUnconfirmed
 }

@@ -508,6 +508,8 @@ extension Replicas {
         case .leaderChanged(let term, let leader):
             leadershipChanged(of: index, term: term, leader: leader, now: now, using: &services)
         case .readsConfirmed(let round):
+            shards[index].confirmation.confirm(through: round, &services.connections)
+            shards[index].viewTurn = 0
             serveRoundReads(of: index, through: round, now: now, using: &services)
         case .readsDropped: dropRoundReads(of: index, now: now, using: &services)
         case .needsSnapshot(let member):

@@ -6,8 +6,7 @@ import RESP
 import Sessions
 import ShardState
 
-/// Reads are answered from applied state: at once under the leader's lease, else after a round of heartbeats, or behind
-/// the session's last write.
+/// Reads are answered from applied state: once the leadership is confirmed, or behind the session's last write.
 extension Replicas {
     // MARK: Hot path
 
@@ -32,10 +31,18 @@ extension Replicas {
         {
             return disposition
         }
+        // An earlier read of the session must not see a newer state than this one.
+        if services.connections[requester.session].roundReadCount > 0 {
+            return .wait(.round(group))
+        }
+        let isCurrent = isCurrent(shard, for: requester.session, now: now, services)
         if isBehindOwnWrite(requester.session, shard, services) {
-            // That may be a postponed read. The reads that still wait for their round must take their places in the log first.
-            if services.connections[requester.session].roundReadCount > 0 {
-                return .wait(.round(group))
+            // An entry of its own would cost an fsync, and the session's next read would need another.
+            if !isCurrent, view.ticketLimit > .confirmed,
+                services.connections[requester.session].lastWrite(to: shard)
+                    <= shards[shard].closedOperation
+            {
+                return awaitConfirmation(of: shard, for: requester, now: now, using: &services)
             }
             guard
                 hasRoom(
@@ -48,44 +55,39 @@ extension Replicas {
             }
             readAfterWrite(
                 request.bytes, at: location, on: shard, for: requester,
-                hasLease: now.boot < view.readableUntil, using: &services)
+                isCurrent: isCurrent, using: &services)
             return .accepted
         }
-        if now.boot < view.readableUntil {
-            // An earlier read of the session must not see a newer state than this one.
-            if services.connections[requester.session].roundReadCount > 0 {
-                return .wait(.round(group))
-            }
-            if let disposition = serve(
-                request, row, at: location, on: shard, for: requester, now: now, using: &services)
-            {
-                services.statistics.leaseReads += 1
-                return disposition
-            }
-            // A loan would close before the read's turn came.
-            guard
-                entersWindow(row, of: shard, now: now, services)
-                    || !shards[shard].ownedMachine.ledger.isEmpty
-            else {
-                return .wait(.window(group))
-            }
-            return readAfterEntry(
-                request.bytes, at: location, on: shard, for: requester, using: &services)
+        guard isCurrent else {
+            return awaitConfirmation(of: shard, for: requester, now: now, using: &services)
         }
-        return readAfterRound(
-            request.bytes, at: location, on: shard, for: requester, now: now, using: &services)
+        if let disposition = serve(
+            request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        {
+            services.statistics.leaseReads += 1
+            return disposition
+        }
+        // A loan would close before the read's turn came.
+        guard
+            entersWindow(row, of: shard, now: now, services)
+                || !shards[shard].ownedMachine.ledger.isEmpty
+        else {
+            return .wait(.window(group))
+        }
+        return readAfterEntry(
+            request.bytes, at: location, on: shard, for: requester, using: &services)
     }
 
     /// Runs a read while large replies must wait. Only running it reveals its size.
     ///
-    /// - Returns: `nil` if it needs the usual way, because it has no lease, blocks or meets a deadline.
+    /// - Returns: `nil` if it needs the usual way, because it needs confirmation, blocks or meets a deadline.
     @inline(never)
     private mutating func readIfSmall(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
         let session = requester.session
-        guard now.boot < shards[shard].view.readableUntil,
+        guard isCurrent(shard, for: session, now: now, services),
             services.connections[session].roundReadCount == 0
         else { return nil }
         // A read that is bound to a position in the log could no longer wait.
@@ -119,15 +121,20 @@ extension Replicas {
         _ shard: ShardIndex, for session: SessionIndex, now: Moment,
         _ services: borrowing LoopServices
     ) -> Bool {
-        servesByLease(shard, now: now) && !isBehindOwnWrite(session, shard, services)
+        servesAtOnce(shard, services.connections[session].readTicket, now: now)
+            && !isBehindOwnWrite(session, shard, services)
             && services.connections[session].roundReadCount == 0
             && !services.connections.probesReplies
     }
 
     /// The same for a client that has no request in progress.
     @inline(always)
-    package mutating func servesByLease(_ shard: ShardIndex, now: Moment) -> Bool {
-        servesAnyKey(shard, now: now) && now.boot < shards[shard].view.readableUntil
+    package mutating func servesAtOnce(_ shard: ShardIndex, _ ticket: ReadTicket, now: Moment)
+        -> Bool
+    {
+        servesAnyKey(shard, now: now)
+            && (now.boot < shards[shard].view.readableUntil
+                || ticket < shards[shard].view.ticketLimit)
             && !shards[shard].view.hasLongRequest && !shards[shard].view.lacksRoom
     }
 
@@ -148,57 +155,9 @@ extension Replicas {
         }
         services.statistics.tickReads += 1
         readAfterWrite(
-            request, at: location, on: shard, for: requester, hasLease: true,
+            request, at: location, on: shard, for: requester, isCurrent: true,
             using: &services)
         return .accepted
-    }
-
-    /// Keeps a read for which there is no lease until a round of heartbeats has confirmed the leader.
-    @inline(never)
-    private mutating func readAfterRound(
-        _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
-        for requester: Requester, now: Moment, using services: inout LoopServices
-    ) -> Disposition? {
-        // A read that is kept could no longer be held, so a burst of them, or one that may be large, waits for the lease
-        // that the round brings.
-        if services.connections[requester.session].wasReplyHeld
-            || shards[shard].roundReads.count >= mostReadsBeforeLease
-            || services.cluster.spreads(location.database) && shards[shard].hasBoundReads
-            || services.connections.probesReplies
-                && services.holdsLargeReplies(to: requester.session),
-            services.settings.raft.leaseMilliseconds > 0, shards[shard].raft.leaseEnd > .zero,
-            case .afterRound = confirmLeadership(of: shard, now: now, using: &services)
-        {
-            shards[shard].viewTurn = 0
-            return .wait(
-                services.connections[requester.session].wasReplyHeld
-                    ? .replyMemory : .leader(shards[shard].group))
-        }
-        // A loan could take the keys during the round. A position in the log keeps the custody that admission has seen.
-        if services.cluster.spreads(location.database), !shards[shard].view.lacksRoom {
-            if services.connections[requester.session].roundReadCount > 0 {
-                return .wait(.round(shards[shard].group))
-            }
-            return shards[shard].view.isPaused
-                ? nil
-                : readAfterEntry(request, at: location, on: shard, for: requester, using: &services)
-        }
-        switch shards[shard].raft.requestRead(now: now, into: &raftEffects) {
-        case .now:
-            handleRaftEffects(of: shard, now: now, using: &services)
-            shards[shard].viewTurn = 0
-            return .wait(.leader(shards[shard].group))
-        case .afterRound(let round):
-            services.statistics.roundReads += 1
-            services.connections[requester.session].roundReadCount += 1
-            shards[shard].roundReads.append(
-                RoundRead(
-                    round: round, ticket: services.connections.reserveReply(for: requester),
-                    location: location, request: [UInt8](copying: request)))
-            handleRaftEffects(of: shard, now: now, using: &services)
-            return .accepted
-        case .notReady, .notLeader: return nil
-        }
     }
 
     /// Serves a read from applied state.
@@ -231,12 +190,12 @@ extension Replicas {
     /// Binds a read to the position behind the session's last write, or to the next entry.
     ///
     /// Before the read came, a later leader may have committed that write's entry, and more entries after it.
-    /// So only under the lease is that position new enough for the read. The next entry always is, if it is
+    /// So only with confirmed leadership is that position new enough for the read. The next entry always is, if it is
     /// committed: it is proposed after the read came.
     @inline(never)
     private mutating func readAfterWrite(
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
-        for requester: Requester, hasLease: Bool, using services: inout LoopServices
+        for requester: Requester, isCurrent: Bool, using services: inout LoopServices
     ) {
         services.statistics.boundReads += 1
         var operation = PendingOperation(
@@ -244,7 +203,7 @@ extension Replicas {
         operation.readFloor = shards[shard].machine?.lastReadScriptTime ?? 0
         let last = services.connections[requester.session].lastWrite(to: shard)
         // That write's entry may be periodic.
-        if hasLease, last > shards[shard].resolvedOperation,
+        if isCurrent, last > shards[shard].resolvedOperation,
             !services.cluster.hasHadPeriodicDatabases
                 || !shards[shard].isSynced(besidePeriodic: location.database)
         {
@@ -457,7 +416,7 @@ extension Replicas {
         _ read: RoundRead, on index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
         // An unapplied loan step may take its keys first, so it must be admitted again.
-        if read.hasTimedOut, services.cluster.spreads(read.location.database),
+        if services.cluster.spreads(read.location.database),
             shards[index].lastOperation > shards[index].resolvedOperation
         {
             return failRequest(
@@ -474,6 +433,7 @@ extension Replicas {
     mutating func dropRoundReads(
         of index: ShardIndex, now: Moment, using services: inout LoopServices
     ) {
+        shards[index].confirmation.cancel(&services.connections)
         for read in exchange(&shards[index].roundReads, with: []) {
             if let session = services.connections.session(read.ticket.session) {
                 services.connections.endRoundRead(of: session)
@@ -486,6 +446,3 @@ extension Replicas {
 
 /// While the disks have no room for an entry, a read may keep the event loop for about a second before it is refused.
 private var inlineWorkWithoutLog: Int { 1 << 30 }
-
-/// How many reads a shard keeps for the round that will renew its lease. Their replies can exceed the client budget.
-private let mostReadsBeforeLease = 4

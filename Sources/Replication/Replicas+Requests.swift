@@ -62,7 +62,9 @@ extension Replicas {
                 || standing.isLeader
                     && shards[shard].local.audience.awaitsListeners(in: standing.term),
             featureVersion: shards[shard].featureVersion,
-            readableUntil: isReadable ? standing.leaseEnd : .zero, present: standing.stamp)
+            readableUntil: isReadable ? standing.leaseEnd : .zero,
+            ticketLimit: isReadable && standing.isLeader
+                ? shards[shard].confirmation.limit : .confirmed, present: standing.stamp)
         guard !isAudit else {
             return views.compare(
                 shards[shard].view, with: fresh, of: shards[shard].group, now: now.boot)
@@ -189,13 +191,13 @@ extension Replicas {
         }
         let mayDryRun =
             request.count >= services.executor.table.rows[row].dryRunCount
-            && now.boot < view.readableUntil
+            && view.ticketLimit > .confirmed
             && !isBehindOwnWrite(requester.session, shard, services)
         if mayDryRun,
-            dryRun(request, row, at: location, on: shard, for: requester, using: &services)
+            let disposition = dryRun(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
         {
-            services.statistics.dryRuns += 1
-            return .executed
+            return disposition
         }
         guard entersWindow(row, of: shard, now: now, services) || terms.hasBorrowedKey else {
             return .wait(.window(group))
@@ -213,7 +215,7 @@ extension Replicas {
                 for: request, row, byteCount: byteCount, in: location.database, of: shard,
                 growth: growth, addsEvents: addsEvents, term: memoryTerm,
                 isDiskFull: view.lacksRoom,
-                hadDryRun: mayDryRun, requester, now: now, using: &services)
+                mayDryRun: mayDryRun, requester, now: now, using: &services)
             {
             case .admitted(let term): memoryTerm = term
             case .stopped(let disposition): return disposition
@@ -278,7 +280,7 @@ extension Replicas {
     private mutating func checkMemory(
         for request: borrowing Request, _ row: Int, byteCount: Int, in database: DatabaseID,
         of shard: ShardIndex,
-        growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, isDiskFull: Bool, hadDryRun: Bool,
+        growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, isDiskFull: Bool, mayDryRun: Bool,
         _ requester: Requester, now: Moment, using services: inout LoopServices
     ) -> MemoryVerdict {
         var term = term
@@ -309,7 +311,13 @@ extension Replicas {
             return .admitted(room == .there ? term : .full)
         }
         // It may be done already. Then its replies are kept, and can be looked up soon.
-        if !hadDryRun, services.executor.beginsWithOnce(row, request) { return .stopped(nil) }
+        if services.executor.beginsWithOnce(row, request) {
+            guard mayDryRun else { return .stopped(nil) }
+            guard isCurrent(shard, for: requester.session, now: now, services) else {
+                return .stopped(
+                    awaitConfirmation(of: shard, for: requester, now: now, using: &services))
+            }
+        }
         guard room == .lacking else {
             return .stopped(refuseForQuota(request, row, requester, using: &services))
         }
@@ -557,18 +565,24 @@ extension Replicas {
             > shards[shard].resolvedOperation && services.settings.fault != .readBeforeOwnWrite
     }
 
-    /// - Returns: Whether the write has its final reply.
-    private func dryRun(
+    /// Answers a write that changes nothing. Without confirmed leadership it is only rehearsed, so that a write that needs an entry
+    /// doesn't wait for a round first.
+    ///
+    /// - Returns: `nil` if it needs an entry.
+    private mutating func dryRun(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
-        for requester: Requester, using services: inout LoopServices
-    ) -> Bool {
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        let isRehearsal =
+            !isCurrent(shard, for: requester.session, now: now, services)
+            && services.settings.fault != .dryRunUnconfirmed
         let point = shards[shard].readPoint(in: location.database)
         var context = services.executor.readContext(
             at: location, index: point.index, appliedStamp: point.stamp,
             present: shards[shard].view.present)
         // What would have to wait has no final reply.
         context.mayWait = true
-        context.touchesKeys = services.touchesKeys(requester.session)
+        context.touchesKeys = !isRehearsal && services.touchesKeys(requester.session)
         // In doubt, a script's trial leaves the refusal of its writes to the log.
         context.scriptTerms.isMemoryFull =
             request.bytes.count >= shards[shard].view.certainRoom &- memory.awaitedGrowth
@@ -577,9 +591,15 @@ extension Replicas {
         let reply = services.connections.beginReply(to: requester)
         let isFinal = services.executor.dryRun(
             row, request, on: shards[shard].ownedMachine, &context, trialByteLimit: byteLimit,
-            into: &services.connections.writer)
-        if isFinal { services.endReply(reply) } else { services.connections.cancelReply(reply) }
-        return isFinal
+            isRehearsal: isRehearsal, into: &services.connections.writer)
+        guard isFinal, !isRehearsal else {
+            services.connections.cancelReply(reply)
+            return isFinal
+                ? awaitConfirmation(of: shard, for: requester, now: now, using: &services) : nil
+        }
+        services.endReply(reply)
+        services.statistics.dryRuns += 1
+        return .executed
     }
 
     private func lacksReplicas(_ shard: ShardIndex, now: Moment) -> Bool {
@@ -597,7 +617,7 @@ extension Replicas {
 
     /// Delays or refuses a write that the ``WriteGate`` stops. Returns `nil` while it can't be decided.
     @inline(never)
-    private func gate(
+    private mutating func gate(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
@@ -607,11 +627,14 @@ extension Replicas {
         }
         // The refusal says that nothing was done, but a repeated `ONCE` may have been.
         if services.executor.beginsWithOnce(row, request) {
-            guard now.boot < shards[shard].view.readableUntil,
-                !isBehindOwnWrite(requester.session, shard, services)
-            else { return nil }
-            if dryRun(request, row, at: location, on: shard, for: requester, using: &services) {
-                return .executed
+            guard !isBehindOwnWrite(requester.session, shard, services) else { return nil }
+            guard isCurrent(shard, for: requester.session, now: now, services) else {
+                return awaitConfirmation(of: shard, for: requester, now: now, using: &services)
+            }
+            if let disposition = dryRun(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+            {
+                return disposition
             }
         }
         return services.refuse(
@@ -681,7 +704,7 @@ extension Replicas {
         return leader
     }
 
-    /// Where a group is led; `nil` while no reachable leader is known.
+    /// Where a group is led; `nil` while no reachable leader is known. The turn's requests for that leader get a follower's ``ReadVote``.
     package mutating func target(
         of group: GroupID, hostedAs shard: ShardIndex?, now: Moment,
         _ services: borrowing LoopServices
@@ -691,6 +714,7 @@ extension Replicas {
         if let shard {
             let view = view(of: shard, now: now)
             if view.isLeader { return .here(view.term) }
+            if !exchange(&shards[shard].hasForwarded, with: true) { forwardingShards.append(shard) }
         }
         if let node = otherLeader(of: group, by: services.cluster) {
             return services.outbox.bulkLinks[node] == nil ? nil : .node(node)

@@ -224,8 +224,7 @@ extension Replicas {
                 round: round, ticket: ticket,
                 location: KeyLocation(slot: blockedClient.slot, database: blockedClient.database),
                 request: block.remove(
-                    from: Request(bytes: blockedClient.request.span, frame: frame)),
-                hasTimedOut: true))
+                    from: Request(bytes: blockedClient.request.span, frame: frame))))
         handleRaftEffects(of: shard, now: now, using: &services)
     }
 

@@ -32,6 +32,12 @@ package struct Replicas: ~Copyable {
     var blocked = BlockedClients()
     /// Read index requests and responses, which the event loop handles at the end of the turn.
     package var readIndexMessages: [RaftMessage] = []
+    /// For the requests that arrive until the next heartbeat rounds are sent.
+    package internal(set) var readTicket = ReadTicket.first
+    /// Includes all shards that need a round for reads.
+    package internal(set) var unconfirmedShards: [ShardIndex] = []
+    /// The followers whose leaders may get requests in this turn.
+    package internal(set) var forwardingShards: [ShardIndex] = []
     /// See ``ReplicaEvent``.
     private(set) var events: [ReplicaEvent] = []
     /// Up to which size hashes are kept in one block (`CONFIG SET hash-max-listpack-…`).

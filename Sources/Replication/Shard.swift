@@ -101,14 +101,12 @@ struct Proposal: Sendable {
     func isEntry(_ entry: LogEntry) -> Bool { index == entry.index && term == entry.term }
 }
 
-/// A read that waits for a round of heartbeats to confirm this node's leadership.
+/// The last try of a blocked read, which waits for a round of heartbeats to confirm this node's leadership.
 struct RoundRead: Sendable {
     var round: UInt64
     var ticket: ReplyTicket
     var location: KeyLocation
     var request: [UInt8]
-    /// Whether it is the last try of a blocked read, so that its keys' custody was checked long ago.
-    var hasTimedOut = false
 }
 
 /// A request that certainly was not done and is answered once it is known who leads.
@@ -143,6 +141,8 @@ package struct RaftView: Sendable {
     package var featureVersion = FeatureVersion.first
     /// For a read that has come before, applied state is new enough.
     package var readableUntil = Instant.zero
+    /// The same for a request with a lower ticket.
+    package var ticketLimit = ReadTicket.confirmed
     /// The shard clock when the view was made.
     package var present: Int64 = 0
 
@@ -202,6 +202,11 @@ package struct Shard: ~Copyable {
     package var lastOperation: UInt64 = 0
     /// The last blocking request that was cancelled, perhaps before it was applied.
     private(set) var cancelledOperation: UInt64 = 0
+    /// The last operation of the last batch that was closed.
+    private(set) var closedOperation: UInt64 = 0
+    var confirmation = ReadConfirmation()
+    /// Whether it is in ``Replicas/forwardingShards``.
+    var hasForwarded = false
     var roundReads: [RoundRead] = []
     /// The last round of heartbeats that confirmed reads.
     package var confirmedRound: UInt64 = 0
@@ -475,12 +480,6 @@ package struct Shard: ~Copyable {
         }
     }
 
-    /// Whether a read waits for an entry that is open or proposed.
-    var hasBoundReads: Bool {
-        !open.readBytes.isEmpty
-            || proposed[firstProposed...].contains { !$0.batch.readBytes.isEmpty }
-    }
-
     func openCommands(of kind: EntryCommandKind) -> [[UInt8]] {
         EntryPayload.commands(of: kind, in: payload.span)
     }
@@ -495,7 +494,7 @@ package struct Shard: ~Copyable {
         var batch = Batch()
         swap(&batch, &open)
         batch.payloadByteCount = payload.count
-        batch.lastOperation = lastOperation
+        (batch.lastOperation, closedOperation) = (lastOperation, lastOperation)
         payload.removeAll()
         return batch
     }

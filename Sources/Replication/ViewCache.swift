@@ -43,6 +43,7 @@ package struct ViewCache {
             return "the feature version"
         }
         if now < cached.readableUntil, fresh.readableUntil == .zero { return "the lease" }
+        if cached.ticketLimit > fresh.ticketLimit { return "the confirmed tickets" }
         return nil
     }
 }

@@ -76,6 +76,7 @@ package struct FanOut {
         let version: RESPVersion = if case .step = merger { .three } else { ticket.version }
         configure(carrier, version: version, using: &services)
         services.connections[carrier].input = plan.requests
+        services.connections[carrier].receivedByteCount &+= plan.requests.count
         services.connections[carrier].begin(subrequestsAt: plan.locations)
         return services.connections.reference(to: carrier)
     }

@@ -573,7 +573,11 @@ extension LoopCore {
             switch services.connections[index].origin {
             case .client, .split:
                 if promotedClients.hold(index, now: now, &services) { continue }
-                useInput(of: index, now: now)
+                if let held = services.connections[index].heldInput {
+                    use(held, of: index, now: now)
+                } else {
+                    useInput(of: index, now: now)
+                }
             case .flow: useForwarded(of: index, now: now)
             }
             services.connections.resumeInput(of: index, into: &services.outbox)
@@ -618,7 +622,7 @@ extension LoopCore {
         case .turn: !services.isTurnSpent
         case .migration: !migrator.holds(index)
         case .masterCheck: !promotedClients.isHolding
-        case .leader, .round, .readIndex, .replies, .output, .pendingReplies, .pause,
+        case .leader, .round, .confirmation, .readIndex, .replies, .output, .pendingReplies, .pause,
             .requestMemory, .admission:
             services.connections.isOver(reason, for: index, now: now)
         }

@@ -56,6 +56,7 @@ extension LoopCore {
             replicas.endCancelledWaits(now: now, using: &services)
             services.executor.calls.pause()
             relay.send(from: node, &services)
+            if !votedGroups.isEmpty { votedGroups.removeAll(keepingCapacity: true) }
         }
         let origin = ForwardOrigin.Key(node: node, loop: reader.loop)
         let incarnation = reader.incarnation
@@ -77,9 +78,10 @@ extension LoopCore {
             case .request(
                 let key, let number, let target, let version, let occasion, let touchesKeys,
                 let tracking, let range):
-                let request = ForwardedRequest(
+                var request = ForwardedRequest(
                     number: number.number, target: target, version: version,
                     occasion: occasion, touchesKeys: touchesKeys, tracking: tracking)
+                request.ticket = ticket(ofForwardedTo: key.group)
                 let session = incoming.session(
                     key, attempt: number.attempt, of: origin, now: now, using: &services)
                 receive(
@@ -106,6 +108,8 @@ extension LoopCore {
             case .hold(let isHeld):
                 services.outbox.replyHolds.receive(isHeld: isHeld, from: origin, now: now.boot)
                 services.connections.probesReplies = true
+            case .vote(let vote):
+                if replicas.isConfirmed(by: vote, of: node) { votedGroups.append(vote.group) }
             case .interests(let place):
                 receive(
                     place.chunk(in: frame.body),
@@ -122,6 +126,14 @@ extension LoopCore {
                 break
             }
         }
+    }
+
+    /// For a request of the frame that is being read.
+    @inline(always)
+    private func ticket(ofForwardedTo group: GroupID) -> ReadTicket {
+        !votedGroups.isEmpty && votedGroups.contains(group)
+            || services.settings.fault == .forwardedReadUnconfirmed
+            ? .confirmed : replicas.readTicket
     }
 
     @inline(never)
@@ -141,8 +153,13 @@ extension LoopCore {
             incoming.take(0, in: index, now: now)
             session = services.connections.reference(to: index)
         }
-        let reads = IncomingBatch(batch: batch, sender: sender, session: session)
+        let reads = IncomingBatch(
+            batch: batch, sender: sender, session: session, ticket: replicas.readTicket,
+            votedGroups: batch.options.database == nil ? votedGroups : [])
         guard let database = batch.options.database else {
+            guard heldBatches.isEmpty, reads.confirm(now: now, &replicas) else {
+                return heldBatches.add(reads, now: now.boot)
+            }
             return reads.serve(on: nil, &followerReads.accesses, now: now, &replicas, &services)
         }
         guard services.settings.raft.servesFollowerReads,
@@ -172,12 +189,14 @@ extension LoopCore {
             }
             guard let (parsed, note) = ahead.peek() else { break }
             let item = note.item
-            let index =
-                if let last, last.flow == item.flow { last.session } else {
-                    incoming.session(
-                        item.flow, attempt: item.number.attempt, of: origin, now: now,
-                        using: &services)
-                }
+            let index: SessionIndex
+            if let last, last.flow == item.flow {
+                index = last.session
+            } else {
+                index = incoming.session(
+                    item.flow, attempt: item.number.attempt, of: origin, now: now, using: &services)
+                services.connections[index].readTicket = ticket(ofForwardedTo: item.flow.group)
+            }
             last = nil
             if note.path == .read, ahead.peek(after: 1)?.note.path == .read,
                 ahead.peek(after: 1)?.note.item.flow == item.flow,
@@ -201,7 +220,8 @@ extension LoopCore {
                 incoming.takeAtOnce(item.number, in: index, now: now)
             else {
                 receive(
-                    ForwardedRequest(item), bytes, attempt: item.number.attempt, in: index, now: now
+                    ForwardedRequest(item, services.connections[index].readTicket), bytes,
+                    attempt: item.number.attempt, in: index, now: now
                 )
                 continue
             }
@@ -217,7 +237,11 @@ extension LoopCore {
             if case .wait(let reason) = disposition {
                 services.connections.suspend(index, until: reason, now: now)
                 incoming.putBack(
-                    [ForwardedRequest(item, bytes: [UInt8](copying: bytes))], to: index,
+                    [
+                        ForwardedRequest(
+                            item, services.connections[index].readTicket,
+                            bytes: [UInt8](copying: bytes))
+                    ], to: index,
                     using: &services)
             } else {
                 last = (item.flow, index)
@@ -327,6 +351,7 @@ extension LoopCore {
             incoming.refuse(index, from: number, using: &services)
             return .refused
         }
+        services.connections[index].readTicket = request.ticket
         services.connections[index].version = request.version
         services.connections[index].touchesKeys = request.touchesKeys
         services.connections[index].database = request.target.database

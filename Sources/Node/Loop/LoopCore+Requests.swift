@@ -81,6 +81,23 @@ extension LoopCore {
         swap(&input, &services.connections[index].input)
     }
 
+    /// Uses the input that has a ticket, and then what has arrived since.
+    @inline(never)
+    mutating func use(_ held: HeldInput, of index: SessionIndex, now: Moment) {
+        let laterByteCount = services.connections[index].receivedByteCount &- held.end
+        let byteCount = services.connections[index].input.count - laterByteCount
+        if byteCount > 0 {
+            services.connections[index].readTicket = held.ticket
+            useInput(of: index, byteLimit: byteCount, now: now)
+            services.connections[index].readTicket = .unissued
+            guard services.connections[index].waitReason == nil else { return }
+        }
+        services.connections[index].releaseInput()
+        if laterByteCount > 0, services.connections[index].takesRequests {
+            useInput(of: index, now: now)
+        }
+    }
+
     /// Executes a request that the node makes itself, behind those that wait in the session's input.
     mutating func use(_ words: [[UInt8]], of index: SessionIndex, now: Moment) {
         var bytes: [UInt8] = []

@@ -590,6 +590,10 @@ extension LoopCore {
         let workLimit = services.workInTurn &+ services.settings.turnWorkByteCount
         for reference in references {
             guard let index = services.connections.session(reference) else { continue }
+            // The session takes no new request until these are sent, so an earlier attempt's ticket covers them all.
+            let earlier = Swift.exchange(&services.connections[index].resendTicket, with: .unissued)
+            services.connections[index].readTicket = min(earlier, replicas.readTicket)
+            defer { services.connections[index].readTicket = .unissued }
             for flow in 0..<forwarding.flowCount(of: index) {
                 let requests = forwarding.requestsToResend(
                     of: index, flow, now: now, using: &services)
@@ -635,6 +639,9 @@ extension LoopCore {
         guard case .wait(let reason) = disposition else { return true }
         // The client's own earlier requests, a worker and the leader's backlog may take as long as they like.
         let group = record.group
+        if reason == .confirmation {
+            services.connections[index].resendTicket = services.connections[index].readTicket
+        }
         if [.turn, .replyMemory, .busy(group), .backlog(group), .window(group)].contains(reason) {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }

@@ -28,6 +28,9 @@ package struct LoopCore: ~Copyable {
     var followerReads = FollowerReads()
     var staleReads = StaleReads()
     var batcher = ReadBatcher()
+    var heldBatches = HeldBatches()
+    /// The shards whose leadership the sender of the present frame has confirmed.
+    var votedGroups: [GroupID] = []
     private var readIndexResponder = ReadIndexResponder()
     var failoverRouting = FailoverRouting()
     var reloadPrompts = ReloadPrompts()
@@ -220,6 +223,9 @@ package struct LoopCore: ~Copyable {
         }
         if !followerReads.isIdle { serveFollowerReads(now: now) }
         if !readIndexResponder.isIdle { readIndexResponder.respond(&replicas, now: now, &services) }
+        if !heldBatches.isEmpty {
+            heldBatches.serve(&followerReads.accesses, now: now, incoming, &replicas, &services)
+        }
         if services.cluster.finishSplits() { followShards(now: now) }
         if replicas.memory.hasNews || replicas.memory.isHalfSpent {
             replicas.continueMakingRoom(now: now, using: &services)
@@ -267,6 +273,10 @@ package struct LoopCore: ~Copyable {
         if !staleReads.isIdle { staleReads.sendProbes(now: now.boot, replicas, &services) }
         if batcher.hasUnsent { batcher.send(now: now, &services) }
         migrator.endTurn(using: &services)
+        if !replicas.unconfirmedShards.isEmpty {
+            replicas.sendReadRounds(now: now, using: &services)
+        }
+        if !replicas.forwardingShards.isEmpty { replicas.sendReadVotes(using: &services) }
         services.outbox.endTurn(now: now.boot)
         if services.outbox.mayHoldReplies { services.connections.probesReplies = true }
         let hasAdmitted = overload.isActive && overload.endTurn(now: now, &services.connections)

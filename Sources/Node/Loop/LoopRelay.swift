@@ -72,6 +72,8 @@ struct LoopRelay {
             append(for: nil, services) {
                 ForwardFrame.appendKeepalive(isNewLink: isNewLink, to: &$0)
             }
+        case .vote(let vote):
+            append(for: vote.group, services) { ForwardFrame.append(vote, to: &$0) }
         case .hold(let isHeld):
             append(for: nil, services) { ForwardFrame.append(hold: isHeld, to: &$0) }
         case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,

@@ -246,6 +246,7 @@ enum PipelineRuns {
             let slot = fixedSlot ?? hints.slot, let shard = replicas.shard(of: slot),
             services.connections.writer.buffer.count &- start <= room, !services.isTurnSpent
         {
+            if hasRules, !services.connections[index].keepsTicket(on: SpreadRoute(slot)) { break }
             if shard != reader.shard {
                 if isFollower { break }
                 if hasRules { followerReads.noteRequest(to: shard) }

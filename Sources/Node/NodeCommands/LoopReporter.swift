@@ -94,7 +94,9 @@ struct LoopReporter {
         report.systemByteCount = services.settings.host?.memoryByteCount ?? 0
         report.startupByteCount = services.settings.host?.startupByteCount ?? 0
         for index in services.connections.indices where services.connections[index].isOpen {
-            if let reason = services.connections[index].waitReason, reason != .readIndex {
+            if let reason = services.connections[index].waitReason, reason != .readIndex,
+                reason != .confirmation
+            {
                 report.queues.waitingClientCount += 1
             }
             if services.connections[index].hasSocket { addClient(index, to: &report, services) }

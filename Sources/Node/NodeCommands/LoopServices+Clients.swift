@@ -59,7 +59,8 @@ extension LoopServices {
         case .replies:
             connections[index].waitNumber != nil || connections[index].waitsToBeServed
         case .leader, .backlog, .window, .busy, .memory, .longRequest, .longReply, .replyMemory,
-            .requestMemory, .round, .readIndex, .output, .pendingReplies, .turn, .migration,
+            .requestMemory, .round, .confirmation, .readIndex, .output, .pendingReplies, .turn,
+            .migration,
             .masterCheck,
             .admission,
             nil:

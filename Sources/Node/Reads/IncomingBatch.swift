@@ -17,8 +17,16 @@ struct IncomingBatch {
     let sender: FlowAddress
     /// Stands for the client in the slow log, if the batch has only one.
     let session: SessionReference?
+    let ticket: ReadTicket
+    /// The shards whose leadership the sender has confirmed.
+    let votedGroups: [GroupID]
 
-    /// Answers what `follower` can serve, or else what this event loop's leases and custody allow at once.
+    /// Requests the rounds that this event loop's leaders need for it, and returns whether they need none.
+    func confirm(now: Moment, _ replicas: inout Replicas) -> Bool {
+        replicas.confirmAwakeShards(ticket, except: votedGroups, now: now)
+    }
+
+    /// Answers what `follower` can serve, or else what this event loop's confirmed leaderships and custody allow at once.
     @inline(never)
     func serve(
         on follower: Follower?, _ accesses: inout KeyAccesses, now: Moment,
@@ -87,7 +95,7 @@ struct IncomingBatch {
             let location = KeyLocation(slot: slot, database: database)
             used += request.bytes.count
             if exchange(&selectedSlot, with: slot) != slot {
-                machine = Self.select(location, on: follower, for: &reader, now: now, &replicas)
+                machine = select(location, on: follower, for: &reader, now: now, &replicas)
                 if machine?.slots.serves(slot) == false { machine = nil }
             }
             if let machine, reader.run(request, command, at: location, on: machine, &services) {
@@ -120,7 +128,7 @@ struct IncomingBatch {
     }
 
     @inline(always)
-    private static func select(
+    private func select(
         _ location: KeyLocation, on follower: Follower?, for reader: inout PlainReader, now: Moment,
         _ replicas: inout Replicas
     ) -> StateMachine? {
@@ -129,7 +137,9 @@ struct IncomingBatch {
                 follower.shard, in: location.database, present: follower.clock, replicas)
         }
         guard let shard = replicas.shard(of: location.slot),
-            replicas.servesByLease(shard, now: now),
+            replicas.servesAtOnce(
+                shard, votedGroups.contains(replicas.shards[shard].group) ? .confirmed : ticket,
+                now: now),
             let machine = reader.select(
                 shard, in: location.database, present: replicas.shards[shard].view.present, replicas
             ),

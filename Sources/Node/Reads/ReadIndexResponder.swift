@@ -9,7 +9,7 @@ struct ReadIndexResponder {
     private struct Pending {
         var request: RaftMessage
         var number: UInt64
-        /// The heartbeat round that must confirm the leadership, if there was no lease.
+        /// The heartbeat round that must confirm the leadership, if the request and the leader are no quorum.
         var round: UInt64?
     }
 
@@ -41,7 +41,9 @@ struct ReadIndexResponder {
         guard let shard = replicas.shardIndexes[request.group] else { return true }
         let view = replicas.view(of: shard, now: now)
         var isCurrent = view.isLeader && view.term == request.term && !view.isPaused
-        if isCurrent, pending.round == nil, now.boot >= view.readableUntil {
+        if isCurrent, pending.round == nil, now.boot >= view.readableUntil,
+            !replicas.shards[shard].raft.isConfirmed(by: request.from, in: request.term)
+        {
             switch replicas.confirmLeadership(of: shard, now: now, using: &services) {
             case .now: break
             case .afterRound(let round): pending.round = round

@@ -67,6 +67,7 @@ enum ReadRoute {
         services.settings.raft.servesFollowerReads && services.connections[index].isOrdinary
             && services.connections[index].isStandaloneClient
             && services.connections[index].hasNoPendingReplies
+            && services.connections[index].heldInput == nil
             && !services.connections[index].hasInputEnded
             && !services.connections[index].transaction.isExecuting
             && services.connections.replyWaitReason(of: index) == nil

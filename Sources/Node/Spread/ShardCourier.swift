@@ -33,6 +33,8 @@ struct ShardCourier<Tag> {
         let carrier = reused ?? services.connections.open(.split, now: services.executor.present)
         assert(calls[carrier] == nil, "carrier \(carrier) is in use")
         for words in requests { services.connections[carrier].input.append(request: words) }
+        services.connections[carrier].receivedByteCount &+=
+            services.connections[carrier].input.count
         services.connections[carrier].begin(subrequestsAt: requests.map { _ in location })
         calls[carrier] = (tag, group)
         unsent.append((carrier, reused == nil))

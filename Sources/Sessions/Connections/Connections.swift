@@ -282,7 +282,7 @@ package struct Connections: ~Copyable {
     }
 
     /// Whether a client may send on while its unread replies hold its requests back: many read only when they have sent all.
-    /// A wait for a read index is too short to be worth two system calls.
+    /// A wait for a read index or a round is too short to be worth two system calls.
     private func mayStillSend(_ index: SessionIndex) -> Bool {
         if budget.isExceeded, sessions[index].isBudgeted {
             // Its replies may not pile up now, so the rest of its pipeline must.
@@ -291,7 +291,7 @@ package struct Connections: ~Copyable {
                 return false
             }
         }
-        if sessions[index].waitReason == .readIndex {
+        if sessions[index].waitReason == .readIndex || sessions[index].waitReason == .confirmation {
             return sessions[index].input.count < longInputByteCount
         }
         return sessions[index].waitReason == .output
@@ -405,6 +405,7 @@ package struct Connections: ~Copyable {
             suspensionCount += 1
         }
         sessions[index].waitReason = reason
+        if case .replies = reason { sessions[index].releaseInput() }
         if reason.isPolled || isOver(reason, for: index, now: now) { resumeLater(index) }
     }
 
@@ -426,6 +427,14 @@ package struct Connections: ~Copyable {
     package mutating func endRoundRead(of index: SessionIndex) {
         sessions[index].roundReadCount -= 1
         wake(index)
+    }
+
+    /// Lets a session continue in this turn, if it still waits for a heartbeat round.
+    package mutating func endConfirmationWait(of reference: SessionReference) {
+        guard let index = session(reference), case .confirmation? = sessions[index].waitReason
+        else { return }
+        sessions[index].waitReason = .turn
+        resumeLater(index)
     }
 
     package var hasSuspended: Bool { !suspended.isEmpty }
@@ -471,7 +480,7 @@ package struct Connections: ~Copyable {
         switch reason {
         case .output: sessions[index].unsentByteCount <= outputLimit(of: index) / 2
         case .round: sessions[index].roundReadCount == 0
-        case .readIndex, .admission: false
+        case .confirmation, .readIndex, .admission: false
         case .replies: sessions[index].hasNoPendingReplies
         case .pendingReplies:
             sessions[index].pendingReplyCount <= settings.pendingReplyCount / 2
@@ -521,7 +530,8 @@ package struct Connections: ~Copyable {
                 .busy(let awaited), .round(let awaited):
                 awaited == group
             case .memory, .longReply, .replyMemory, .requestMemory, .replies, .output,
-                .pendingReplies, .pause, .turn, .migration, .masterCheck, .readIndex, .admission,
+                .pendingReplies, .pause, .turn, .migration, .masterCheck, .confirmation, .readIndex,
+                .admission,
                 nil:
                 false
             }

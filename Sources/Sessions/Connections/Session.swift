@@ -49,8 +49,10 @@ package enum WaitReason: Equatable, Sendable {
     case replyMemory
     /// The rest of a large request or transaction doesn't fit into it.
     case requestMemory
-    /// Reads that wait for a round of heartbeats must be answered before the session may write.
+    /// The last try of a blocked read must be answered before the session may continue.
     case round(GroupID)
+    /// A heartbeat round must confirm that this node still leads the shard.
+    case confirmation
     /// A read waits for the leader's read index, to be served by a follower here or on another node.
     case readIndex
     /// What the session asked for before must be answered first.
@@ -77,14 +79,15 @@ package enum WaitReason: Equatable, Sendable {
         case .leader, .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory,
             .requestMemory, .pause, .turn, .migration, .masterCheck:
             true
-        case .round, .readIndex, .replies, .output, .pendingReplies, .admission: false
+        case .round, .confirmation, .readIndex, .replies, .output, .pendingReplies, .admission:
+            false
         }
     }
 
     /// Whether the request waits behind those of other clients.
     package var isCongestion: Bool {
         switch self {
-        case .backlog, .window, .busy, .turn, .readIndex, .admission: true
+        case .backlog, .window, .busy, .turn, .confirmation, .readIndex, .admission: true
         case .leader, .longRequest, .memory, .longReply, .replyMemory, .requestMemory, .round,
             .replies, .output, .pendingReplies, .pause, .migration, .masterCheck:
             false
@@ -207,8 +210,13 @@ package struct Session: ~Copyable, Sendable {
 
     /// For each shard of this loop, the number of this session's last write there.
     private var lastWrites = UniqueArray<UInt64>()
-    /// Reads that wait for a round of heartbeats.
+    /// Blocked reads that have timed out, and wait for a round of heartbeats.
     package var roundReadCount = 0
+    /// That of the request that is being executed.
+    package var readTicket = ReadTicket.unissued
+    package private(set) var heldInput: HeldInput?
+    /// That of the refused requests, if the last attempt to send them again had to wait for a round.
+    package var resendTicket = ReadTicket.unissued
 
     package init(
         origin: SessionOrigin, generation: UInt32, clientID: UInt64, loopCount: Int, now: Instant
@@ -267,8 +275,6 @@ package struct Session: ~Copyable, Sendable {
 
     /// Whether its next read waits for the ``ClientBudget``.
     package var isReplyHeld: Bool { waitReason == .replyMemory }
-    /// Whether that was the last reason for which its present input has waited.
-    package var wasReplyHeld: Bool { lastWaitReason == .replyMemory }
 
     /// The bytes in its input, output and transaction buffers, and of its topics: `tot-mem` of `CLIENT LIST`.
     package var bufferByteCount: Int {
@@ -324,10 +330,26 @@ package struct Session: ~Copyable, Sendable {
     /// Whether a client's next request in database 0 may start. On another route it waits for the earlier replies, so that a job is
     /// never visible before the cache entry that was written for it.
     package mutating func beginRequest(on route: SpreadRoute) -> Bool {
-        guard route == spreadRoute || hasNoPendingReplies || !hasSocket else { return false }
+        if route == spreadRoute || !hasSocket { return true }
+        guard hasNoPendingReplies else { return false }
         spreadRoute = route
+        // The last reply may be newer than the held input's round.
+        (heldInput, readTicket) = (nil, .unissued)
         return true
     }
+
+    /// Whether the ``readTicket``, if any, holds for a request on that route too.
+    package func keepsTicket(on route: SpreadRoute) -> Bool {
+        readTicket == .unissued || route == spreadRoute
+    }
+
+    /// Gives all input so far a ticket.
+    package mutating func holdInput(with ticket: ReadTicket) {
+        heldInput = HeldInput(ticket: ticket, end: receivedByteCount)
+    }
+
+    /// The held input has been used.
+    package mutating func releaseInput() { heldInput = nil }
 
     package mutating func noteDetour() { spreadRoute = nil }
 

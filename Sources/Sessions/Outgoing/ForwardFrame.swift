@@ -77,6 +77,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 24 batch   UInt32 byte count · ``ReadBatch`` (from feature version 15 on)
 /// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply``
 /// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from feature version 16 on)
+/// 27 vote    UInt64 replica · UInt64 term: a ``ReadVote``, ahead of the requests; the connection is 0 (from feature version 17 on)
 /// ```
 ///
 /// From feature version 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -85,7 +86,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
 /// in request 0 `UInt64` attempt · `UInt64` term.
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `interests`, `keepalive`, `settle` and `hold` go to a
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `interests`, `keepalive`, `settle`, `hold` and `vote` go to a
 /// leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
@@ -120,6 +121,7 @@ package enum ForwardFrame {
         case batch = 24
         case batchReply = 25
         case hold = 26
+        case vote = 27
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -274,6 +276,17 @@ package enum ForwardFrame {
         bytes.append(isHeld ? 1 : 0)
     }
 
+    package static func append(_ vote: ReadVote, to bytes: inout [UInt8]) {
+        let nobody = ConnectionID(index: 0, generation: 0)
+        bytes.append(addingCapacity: voteByteCount) { item in
+            append(.vote, FlowKey(connection: nobody, group: vote.group), to: &item)
+            item.append(littleEndian: vote.replica.rawValue)
+            item.append(littleEndian: vote.term.rawValue)
+        }
+    }
+
+    static let voteByteCount = 29
+
     package static func append(busy flow: FlowKey, to bytes: inout [UInt8]) {
         append(.busy, flow, to: &bytes)
     }
@@ -344,6 +357,7 @@ package struct ForwardReader {
         case news(ChunkPlace)
         case keepalive(isNewLink: Bool)
         case hold(Bool)
+        case vote(ReadVote)
         case busy(GroupID)
         case settle(FlowKey, bytes: Range<Int>)
         case verdict(FlowKey, bytes: Range<Int>)
@@ -398,6 +412,11 @@ package struct ForwardReader {
         case .busy: return .busy(flow.group)
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .hold: return .hold(try reader.read(UInt8.self, "hold") != 0)
+        case .vote:
+            return .vote(
+                ReadVote(
+                    group: flow.group, replica: ReplicaID(try reader.read(UInt64.self, "replica")),
+                    term: try reader.readTerm("term")))
         case .settle: return .settle(flow, bytes: try readBytes())
         case .verdict: return .verdict(flow, bytes: try readBytes())
         case .receipt: return .receipt(flow, bytes: try readBytes())

@@ -16,6 +16,8 @@ package struct Outbox: Sendable {
     /// Requests of standalone clients for the leaders of shards, by node and by loop of this node.
     private var requests = SortedMap<NodeID, [UInt8]>()
     private var requestsToLoops = SortedMap<Int, [UInt8]>()
+    /// A reused buffer.
+    private var voteBytes: [UInt8] = []
     /// Replies to such requests, for each loop of each node.
     private var replies = SortedMap<ForwardOrigin.Key, [UInt8]>()
     private var longItems = SortedMap<NodeID, LongItems>()
@@ -212,6 +214,14 @@ package struct Outbox: Sendable {
                 run, bytes, first: first, isCompact: isCompact, to: &requests[valueAt: place])
             if requests[valueAt: place].count >= frameByteCount { sendRequests(to: node) }
         }
+    }
+
+    /// Puts a vote ahead of the requests that have been collected for `node`, if there are any. No request may follow in this turn.
+    package mutating func prepend(_ vote: ReadVote, toRequestsFor node: NodeID) {
+        guard let place = requests.index(of: node) else { return }
+        voteBytes.removeAll(keepingCapacity: true)
+        ForwardFrame.append(vote, to: &voteBytes)
+        requests[valueAt: place].insert(contentsOf: voteBytes, at: ForwardFrame.headerByteCount)
     }
 
     /// Adds an encoded ``ReadBatch``.

@@ -22,7 +22,7 @@ extension CommandExecutor {
     @inline(never)
     mutating func tryAsRead(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
-        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        _ context: inout ExecutionContext, isRehearsal: Bool, into reply: inout ReplyWriter
     ) -> Bool {
         let key = ScriptKey(request[1])
         // `MONITOR` and `keymiss` events would report the calls of a failed trial twice.
@@ -38,6 +38,10 @@ extension CommandExecutor {
             return false
         }
         trialBackoff.noteSuccess(of: key)
+        if isRehearsal {
+            lua.messages.removeLast(lua.messages.count - messageCount)
+            return true
+        }
         for row in trial.rows { calls.count(row, failed: false) }
         calls.scriptLookups.hits &+= trial.script.hits
         calls.scriptLookups.misses &+= trial.script.misses

@@ -415,9 +415,12 @@ package struct CommandExecutor: ~Copyable {
     ///
     /// A script that may write is logged if its reply is longer than `trialByteLimit`.
     /// - Returns: Whether the reply is final. If not, nothing of what is written may leave.
+    ///
+    /// A rehearsal only finds out whether the request may need no entry. Its reply is not to be sent, and it counts nothing.
     package mutating func dryRun(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine,
-        _ context: inout ExecutionContext, trialByteLimit: Int = .max, into reply: inout ReplyWriter
+        _ context: inout ExecutionContext, trialByteLimit: Int = .max, isRehearsal: Bool = false,
+        into reply: inout ReplyWriter
     ) -> Bool {
         guard let body = table.bodies[row].dryRun else {
             guard let script = table.rows[row].script else { return false }
@@ -434,8 +437,10 @@ package struct CommandExecutor: ~Copyable {
                 if trialByteLimit < byteLimit - reply.buffer.count {
                     reply.byteLimit = reply.buffer.count + trialByteLimit
                 }
-                return tryAsRead(row, request, on: machine, &context, into: &reply)
+                return tryAsRead(
+                    row, request, on: machine, &context, isRehearsal: isRehearsal, into: &reply)
             }
+            if isRehearsal { return true }
             read(row, request, on: machine, &context, into: &reply)
             if context.report.isSuspended { dropContinuation() }
             guard context.report.isFinal, !reply.isTooLong else { return false }
@@ -443,13 +448,14 @@ package struct CommandExecutor: ~Copyable {
             calls.scriptLookups.misses &+= context.report.misses
             return true
         }
-        return dryRun(body, row, request, on: machine, &context, into: &reply)
+        return dryRun(
+            body, row, request, on: machine, &context, isRehearsal: isRehearsal, into: &reply)
     }
 
     /// The same for a command with a ``PeekBody``.
     mutating func dryRun(
         _ body: PeekBody, _ row: Int, _ request: borrowing Request, on machine: ReplicatedState,
-        _ context: inout ExecutionContext, into reply: inout ReplyWriter
+        _ context: inout ExecutionContext, isRehearsal: Bool = false, into reply: inout ReplyWriter
     ) -> Bool {
         context.featureVersion = machine.featureVersion
         if table.rows[row].coordinates { expose(machine, to: &context, for: request, row: row) }
@@ -482,8 +488,10 @@ package struct CommandExecutor: ~Copyable {
             isFinal = !context.report.isSuspended
         }
         workInTurn += context.report.work
-        if isFinal { machine.countRead() }
-        if isFinal, machine.isHeard { tellMisses(of: row, request, on: machine, context) }
+        if isFinal, !isRehearsal {
+            machine.countRead()
+            if machine.isHeard { tellMisses(of: row, request, on: machine, context) }
+        }
         return isFinal && !context.report.sawUncertainDeadline
     }
 

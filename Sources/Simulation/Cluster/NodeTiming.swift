@@ -19,7 +19,7 @@ package struct NodeTiming: Sendable {
         settings.raft.electionMilliseconds = electionMilliseconds
         settings.raft.heartbeatMilliseconds = heartbeatMilliseconds
         settings.stateCheckMilliseconds = stateCheckMilliseconds
-        // A run that pauses machines has no leases on any node.
+        // Most runs have no leases on any node.
         guard settings.raft.leaseMilliseconds > 0 else { return }
         settings.raft.leaseMilliseconds = readsByQuorum ? 0 : electionMilliseconds * 9 / 10
     }

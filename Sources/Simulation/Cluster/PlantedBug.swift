@@ -140,6 +140,16 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case periodicEntriesWithoutAmnesia = "periodic-entries-without-amnesia"
     case batchKeptBehindTornOne = "batch-kept-behind-torn-one"
     case overlapSlotsIgnored = "overlap-slots-ignored"
+    case dryRunUnconfirmed = "dry-run-unconfirmed"
+    case forwardedReadUnconfirmed = "forwarded-read-unconfirmed"
+
+    /// Whether only `raft.reads = "lease"` has the code that it spoils.
+    var needsLeases: Bool {
+        [
+            .leaseKeptAfterTransfer, .leaseOfStoppedMachine, .leaseIgnoresPromises, .promiseWaived,
+            .wakingRenewsLease,
+        ].contains(self)
+    }
 
     /// The first of the seeds whose clients can show it.
     package var firstSeed: UInt64 {
@@ -260,6 +270,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .stoppedComesAgain: "STREAM.EVERY with a period of 0 stops nothing"
         case .levelRaisedEarly: "nodes write what others of an earlier release can't read"
         case .laterEntriesSkipped: "a node leaves out entries that its release can't read"
+        case .dryRunUnconfirmed: "a deposed leader answers writes that change nothing"
+        case .forwardedReadUnconfirmed: "a deposed leader answers forwarded reads"
         case .leaseOfStoppedMachine: "a leader goes by its clock though its machine is paused"
         case .committedNotCompared: "a follower acknowledges what it has committed otherwise"
         case .lostNodesAwaited: "shards wait for nodes that an operator has given up"
@@ -428,6 +440,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .levelRaisedEarly: .node(.levelRaisedEarly)
         case .laterEntriesSkipped: .node(.laterEntriesSkipped)
         case .leaseOfStoppedMachine: .settings
+        case .dryRunUnconfirmed: .node(.dryRunUnconfirmed)
+        case .forwardedReadUnconfirmed: .node(.forwardedReadUnconfirmed)
         case .committedNotCompared: .raft(.committedNotCompared)
         case .lostNodesAwaited: .node(.lostNodesAwaited)
         case .snapshotTermNotSaved: .raft(.snapshotTermNotSaved)

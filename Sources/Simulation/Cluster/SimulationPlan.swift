@@ -196,7 +196,9 @@ package struct SimulationPlan: Sendable {
         changesMembers = durability == .sync || generator.chance(percent: 50)
         raft = RaftSettings()
         raft.electionMilliseconds = generator.choice(of: [300, 300, 500, 900])
-        raft.leaseMilliseconds = raft.electionMilliseconds * 9 / 10
+        if seed % 5 == 4 || bug?.needsLeases == true {
+            raft.leaseMilliseconds = raft.electionMilliseconds * 9 / 10
+        }
         raft.maxMessageByteCount = generator.choice(of: [1, 400, 4_000, 1 << 20])
         raft.maxInflightMessageCount = generator.choice(of: [1, 4, 64, 256])
         if seed % 3 == 0 { raft.maxInflightByteCount = 32 << 10 }
@@ -250,7 +252,7 @@ package struct SimulationPlan: Sendable {
         if generator.chance(percent: 30) { drawUpgrades(&generator) }
         if generator.chance(percent: 20) {
             drawStops(&generator)
-            // Leaders must not go by clocks that stop.
+            // `raft.reads = "lease"` assumes that clocks don't stop.
             if bug != .leaseOfStoppedMachine { raft.leaseMilliseconds = 0 }
         }
         nanosecondsOfWork = generator.choice(of: [2, 2, 20, 100])
