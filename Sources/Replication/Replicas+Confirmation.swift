@@ -20,7 +20,7 @@ extension Replicas {
     ///
     /// - Returns: `nil` if this replica can't confirm that it leads.
     @inline(never)
-    mutating func awaitConfirmation(
+    package mutating func awaitConfirmation(
         of shard: ShardIndex, for requester: Requester, now: Moment,
         using services: inout LoopServices
     ) -> Disposition? {
@@ -67,7 +67,7 @@ extension Replicas {
         return areConfirmed
     }
 
-    private mutating func requestRound(
+    mutating func requestRound(
         on shard: ShardIndex, _ ticket: ReadTicket, for session: SessionReference?
     ) {
         let wasListed = shards[shard].confirmation.needsRound

@@ -31,12 +31,12 @@ extension Replicas {
     ///
     /// - Parameters:
     ///   - walk: The walk; it goes on from its cursor.
-    ///   - arrival: What the walk sees must not be older.
+    ///   - ticket: What the walk sees must not be older.
     ///   - now: The time.
     ///   - services: The loop's.
     /// - Returns: Why it has stopped.
     package mutating func advance(
-        _ walk: inout ScanWalk, since arrival: Instant, now: Moment,
+        _ walk: inout ScanWalk, _ ticket: ReadTicket, now: Moment,
         using services: inout LoopServices
     ) -> ScanWalk.Progress {
         if isStarting(services.cluster) { return .blocked }
@@ -52,7 +52,7 @@ extension Replicas {
             }
             let shard = shardIndexes[group]
             let readability = shard.map {
-                self.readability(of: $0, since: arrival, now: now, using: &services)
+                self.readability(of: $0, ticket, now: now, using: &services)
             }
             switch readability ?? .elsewhere {
             case .later: return .blocked
@@ -98,42 +98,38 @@ extension Replicas {
     }
 
     private mutating func readability(
-        of shard: ShardIndex, since arrival: Instant, now: Moment,
+        of shard: ShardIndex, _ ticket: ReadTicket, now: Moment,
         using services: inout LoopServices
     ) -> Readability {
         guard shards[shard].isLeader else {
             return services.cluster.leaders[shards[shard].group]?.leader == nil
                 ? .later : .elsewhere
         }
-        return isReadable(shard, since: arrival, now: now, using: &services) ? .now : .later
-    }
-
-    /// Whether a read that came at `arrival` may see a shard's applied state. If it isn't known, the followers are asked.
-    package mutating func isReadable(
-        _ shard: ShardIndex, since arrival: Instant, now: Moment, using services: inout LoopServices
-    ) -> Bool {
-        if arrival < view(of: shard, now: now).readableUntil { return true }
-        if shards[shard].offload != nil { return false }
-        _ = shards[shard].raft.requestRead(now: now, into: &raftEffects)
-        handleRaftEffects(of: shard, now: now, using: &services)
-        return false
+        let view = view(of: shard, now: now)
+        if now.boot < view.readableUntil || ticket < view.ticketLimit { return .now }
+        if shards[shard].raft.hasCommittedOwnTerm, shards[shard].confirmation.limit <= ticket {
+            requestRound(on: shard, ticket, for: nil)
+            // It has waited before, and would otherwise take the shards' rounds one after another.
+            if ticket < readTicket { _ = confirmAwakeShards(ticket, now: now) }
+        }
+        return .later
     }
 
     /// The keys of the shards that this loop leads; `nil` while one of them can't be read, or it isn't known which they
     /// are.
     package mutating func keyCount(
-        since arrival: Instant, now: Moment, using services: inout LoopServices
+        _ ticket: ReadTicket, now: Moment, using services: inout LoopServices
     ) -> Int? {
         if isStarting(services.cluster) { return nil }
-        var count = 0
+        var (count, isComplete) = (0, true)
         for shard in shards.indices where shards[shard].isOfShard {
-            switch readability(of: shard, since: arrival, now: now, using: &services) {
+            switch readability(of: shard, ticket, now: now, using: &services) {
             case .now: count += shards[shard].ownedMachine.keyspace.shownKeyCount
-            case .later: return nil
+            case .later: isComplete = false
             case .elsewhere: break
             }
         }
-        return count
+        return isComplete ? count : nil
     }
 
     package func keyCount(in slot: SlotID) -> Int {

@@ -6,7 +6,7 @@ import Testing
 @Suite("A leader that refuses connections is replaced early") struct EarlyElectionTests {
     /// Replica 1 leads, and its last heartbeat has just been answered.
     private static func led(count: Int = 3, fault: RaftFault? = nil) -> ScriptCluster {
-        var settings = RaftSettings()
+        var settings = RaftSettings.withLeases
         settings.fault = fault
         var cluster = ScriptCluster(count: count, settings: settings)
         cluster.campaign(1)

@@ -67,7 +67,7 @@ struct FuzzCluster {
     static let replicaCount = 5
 
     private let plan: FuzzPlan
-    private var settings = RaftSettings()
+    private var settings = RaftSettings.withLeases
     private let initial: Configuration
     private var random: SeededGenerator
     private var replicas: [TestReplica] = []

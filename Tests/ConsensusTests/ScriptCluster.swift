@@ -8,7 +8,7 @@ struct ScriptCluster {
     private(set) var messages: [RaftMessage] = []
     private(set) var lines: [String] = []
     private var initial = Configuration(voters: [])
-    private var settings = RaftSettings()
+    private var settings = RaftSettings.withLeases
 
     static func member(_ number: Int) -> Member {
         Member(replica: ReplicaID(UInt64(number)), node: NodeID(UInt64(number)))
@@ -17,7 +17,7 @@ struct ScriptCluster {
     /// Replicas 1…`count`, of which `voters` vote from the start.
     init(
         count: Int = 3, voters: [Int]? = nil, learners: [Int] = [],
-        settings: RaftSettings = RaftSettings(), isCold: Bool = false
+        settings: RaftSettings = .withLeases, isCold: Bool = false
     ) {
         self.settings = settings
         initial = Configuration(
@@ -282,5 +282,14 @@ struct ScriptCluster {
             if case .send(let message) = effect { messages.append(message) }
             if case .committed(let index) = effect { replicas[number - 1].appliedIndex = index }
         }
+    }
+}
+
+extension RaftSettings {
+    /// Those of `raft.reads = "lease"`.
+    static var withLeases: Self {
+        var settings = Self()
+        settings.leaseMilliseconds = settings.electionMilliseconds * 9 / 10
+        return settings
     }
 }

@@ -89,7 +89,7 @@ struct ScriptRunner {
     }
 
     private mutating func start(_ arguments: [String]) -> [String] {
-        var settings = RaftSettings()
+        var settings = RaftSettings.withLeases
         let limit = list("inflight", arguments)
         if let count = limit.first { settings.maxInflightMessageCount = count }
         let bytes = list("bytes", arguments)

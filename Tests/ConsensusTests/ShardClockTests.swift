@@ -142,8 +142,7 @@ struct ShardClockTests {
         "with quorum reads, does not jump ahead for a voter that lacks what a paused leader stamped",
         arguments: [true, false])
     func pausedLeader(readsByQuorum: Bool) throws {
-        var settings = RaftSettings()
-        if readsByQuorum { settings.leaseMilliseconds = 0 }
+        let settings = readsByQuorum ? RaftSettings() : .withLeases
         var cluster = ScriptCluster(count: 3, settings: settings)
         cluster.campaign(1)
         cluster.settle()

@@ -6,7 +6,7 @@ import Testing
 @Suite("An idle group sleeps") struct SleepTests {
     /// Replica 1 leads, and `willing` allow sleep.
     private static func idle(willing: [Int] = [1, 2, 3], fault: RaftFault? = nil) -> ScriptCluster {
-        var settings = RaftSettings()
+        var settings = RaftSettings.withLeases
         settings.fault = fault
         var cluster = ScriptCluster(count: 3, settings: settings)
         cluster.campaign(1)

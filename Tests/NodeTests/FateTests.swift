@@ -78,7 +78,6 @@ import Testing
     @Test("a leader that has much to apply still answers the reads that wait for it")
     func roundReadsBehindBacklog() throws {
         let rig = try ClusterRig { _, settings in
-            settings.raft.leaseMilliseconds = 0
             settings.applyBatchCommandCount = 1
             settings.parkMilliseconds = 20_000
         }
@@ -119,7 +118,7 @@ import Testing
 
     @Test("a muted read that must wait for the next entry mutes nobody else's replies")
     func mutedReadThatWaits() throws {
-        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        let rig = try ClusterRig()
         rig.lead(0)
         let (muted, other) = (rig.connect(0), rig.connect(0))
         expect(rig.run([["SET", "{b}", "1", "PX", "20"]], on: muted), equals: "+OK\r\n")

@@ -17,7 +17,7 @@ import Topology
 
     private init(hasLeases: Bool, featureVersion: UInt16) throws {
         rig = try ClusterRig(count: 4, spareCount: 1) { _, settings in
-            if !hasLeases { settings.raft.leaseMilliseconds = 0 }
+            if hasLeases { settings.raft.leaseMilliseconds = 270 }
             settings.unknownMilliseconds = 5000
             settings.limits.entryCacheByteCount = 4096
         }
@@ -201,7 +201,7 @@ import Topology
     }
 
     @Test("without leases, a heartbeat round confirms a subscription") func withoutLeases() throws {
-        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        let rig = try ClusterRig()
         rig.link()
         expect(rig.run([["SUBSCRIBE", "c"]], on: rig.connect(2, .plain)).hasSuffix(":1\r\n"))
     }

@@ -194,18 +194,6 @@ import Topology
         expect(idleTimes[0], equals: idleTimes[1])
     }
 
-    @Test func quorumReadsAreConfirmedByARound() throws {
-        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
-        rig.link()
-        let client = rig.connect(1, .plain)
-        for _ in 0..<2 { expect(rig.run([get], on: client), equals: "$-1\r\n") }
-        expect(rig.counters(1).followerReads, equals: 1)
-        rig.delivers = { _, _, message in
-            if case .heartbeatResponse = message.body { false } else { true }
-        }
-        expect(rig.run([get], on: client), equals: "")
-    }
-
     @Test func olderClusterIsNotAsked() throws {
         let rig = try ClusterRig()
         rig.link(featureVersion: FeatureVersion.followerReads - 1)

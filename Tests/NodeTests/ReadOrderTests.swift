@@ -9,7 +9,7 @@ import Testing
     @Test("a read behind a postponed one doesn't overtake one that waits for its round")
     func postponedRead() throws {
         // Each read needs a round of heartbeats, and then a place in the log.
-        let rig = try ClusterRig { ($1.raft.leaseMilliseconds, $1.inlineWork) = (0, 0) }
+        let rig = try ClusterRig { $1.inlineWork = 0 }
         rig.link()
         let (reader, writer) = (rig.connect(0, .plain), rig.connect(0, .plain))
         let get = ["GET", "n"]

@@ -38,7 +38,7 @@ import Testing
 
     @Test("a subcommand without a lease waits for a round, and other nodes redirect it")
     func round() throws {
-        let rig = try ClusterRig { _, settings in settings.raft.leaseMilliseconds = 0 }
+        let rig = try ClusterRig()
         rig.link(featureVersion: FeatureVersion.first)
         let leader = try require(rig.leader(of: 1))
         let client = rig.connect(leader)

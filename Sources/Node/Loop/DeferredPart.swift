@@ -13,4 +13,5 @@ struct DeferredPart {
 
     let kind: Kind
     let since: Instant
+    let ticket: ReadTicket
 }

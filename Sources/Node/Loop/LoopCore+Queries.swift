@@ -148,7 +148,8 @@ extension LoopCore {
             result = .done
         case .keyCountInSlot(let slot) where replicas.isOffloaded(slot),
             .keysInSlot(let slot, _) where replicas.isOffloaded(slot):
-            return deferredParts.append(DeferredPart(kind: .query(number, query), since: now.boot))
+            return deferredParts.append(
+                DeferredPart(kind: .query(number, query), since: now.boot, ticket: .unissued))
         case .keyCountInSlot(let slot): result = .count(replicas.keyCount(in: slot))
         case .keysInSlot(let slot, let count): result = .keys(replicas.keys(in: slot, count: count))
         }

@@ -89,10 +89,12 @@ extension LoopCore {
             return disposition ?? waitForLeader(group, for: requester, now: now)
         }
         // A leader that doesn't know yet of the next one may lack what that one has acknowledged.
-        let arrival = services.connections.arrival(
-            requester.session, waitingFor: .leader(group), now: now)
-        guard replicas.isReadable(shard, since: arrival, now: now, using: &services) else {
-            return waitForLeader(group, for: requester, now: now)
+        guard replicas.isCurrent(shard, for: requester.session, now: now, services) else {
+            let wait =
+                replicas.shards[shard].offload == nil
+                ? replicas.awaitConfirmation(of: shard, for: requester, now: now, using: &services)
+                : nil
+            return wait ?? waitForLeader(group, for: requester, now: now)
         }
         if command == .spreadCheck {
             let (machine, mover) = (replicas.shards[shard].ownedMachine, borrower?.mover)

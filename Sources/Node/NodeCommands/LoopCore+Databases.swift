@@ -188,7 +188,7 @@ extension LoopCore {
 
     /// Does a part now, or as soon as it can be done.
     mutating func `continue`(_ kind: DeferredPart.Kind, now: Moment) {
-        `continue`(DeferredPart(kind: kind, since: now.boot), now: now)
+        `continue`(DeferredPart(kind: kind, since: now.boot, ticket: replicas.readTicket), now: now)
     }
 
     /// Tries again what could not be done before.
@@ -207,7 +207,7 @@ extension LoopCore {
         switch part.kind {
         case .query(let number, let query): answerPart(of: number, query, now: now)
         case .keyCount(let number):
-            if let count = replicas.keyCount(since: part.since, now: now, using: &services) {
+            if let count = replicas.keyCount(part.ticket, now: now, using: &services) {
                 finishPart(number, .count(count))
             } else if isOverdue {
                 services.statistics.refusals += 1
@@ -228,14 +228,18 @@ extension LoopCore {
                 deferredParts.append(part)
             }
         case .scan(var walk):
-            switch replicas.advance(&walk, since: part.since, now: now, using: &services) {
+            switch replicas.advance(&walk, part.ticket, now: now, using: &services) {
             case .end: answer(walk, nil)
             case .elsewhere(let loop): services.outbox.post(.scan(walk), to: loop)
             case .blocked where isOverdue:
                 services.statistics.refusals += 1
                 answer(walk, leaderlessError)
-            case .turnSpent: deferredParts.append(DeferredPart(kind: .scan(walk), since: now.boot))
-            case .blocked: deferredParts.append(DeferredPart(kind: .scan(walk), since: part.since))
+            case .turnSpent:
+                deferredParts.append(
+                    DeferredPart(kind: .scan(walk), since: now.boot, ticket: part.ticket))
+            case .blocked:
+                deferredParts.append(
+                    DeferredPart(kind: .scan(walk), since: part.since, ticket: part.ticket))
             }
         }
     }
