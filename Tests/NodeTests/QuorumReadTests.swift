@@ -1,5 +1,6 @@
 import Consensus
 import Expectations
+import Gossip
 import Primitives
 import Testing
 
@@ -35,14 +36,14 @@ import Testing
     @Test("a leader answers nothing that its followers haven't confirmed", arguments: unlogged)
     func isolatedLeader(request: [String], reply: String) throws {
         let rig = try started()
-        let (client, lastIndex) = (rig.connect(0), rig.inspect(0)?.lastIndex)
+        let (client, commitIndex) = (rig.connect(0), rig.inspect(0)?.commitIndex)
         expect(rig.run([request], on: client), equals: reply)
         rig.delivers = { _, _, _ in false }
         expect(rig.run([request], on: client), equals: "")
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 30)
         expect(rig.take(client), equals: reply)
-        expect(rig.inspect(0)?.lastIndex, equals: lastIndex, "no log entry")
+        expect(rig.inspect(0)?.commitIndex, equals: commitIndex, "no log entry")
     }
 
     @Test("a deposed leader redirects what has waited", arguments: unlogged.prefix(4).map(\.0))
@@ -55,7 +56,7 @@ import Testing
         rig.delivers = { _, _, _ in true }
         rig.advance(milliseconds: 200)
         let reply = rig.take(client)
-        expect(reply.hasPrefix("-MOVED "), reply)
+        expect(reply.hasPrefix("-MOVED "), "\(reply)")
     }
 
     @Test("a round confirms no request that arrived after it was sent") func laterInput() throws {
@@ -107,13 +108,13 @@ import Testing
     @Test("a read behind a proposed write joins that write's entry") func behindWrite() throws {
         let rig = try started()
         let client = rig.connect(0)
-        let lastIndex = try require(rig.inspect(0)).lastIndex
+        let commitIndex = try require(rig.inspect(0)).commitIndex
         for node in 0..<3 { rig.setDisk(of: node, isHung: true) }
         expect(rig.run([["INCR", "{b}"]], on: client) == "" && rig.run([get], on: client) == "")
         for node in 0..<3 { rig.setDisk(of: node) }
         rig.settle()
         expect(rig.take(client), equals: ":2\r\n$1\r\n2\r\n")
-        expect(rig.inspect(0)?.lastIndex, equals: lastIndex.next)
+        expect(rig.inspect(0)?.commitIndex, equals: commitIndex.next)
     }
 
     @Test(

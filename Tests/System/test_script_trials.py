@@ -46,7 +46,6 @@ def test_idle_poll_skips_the_log(nodes, leader, form):
     with Connection(follower_port(nodes)) as follower:
         for client in (leader, follower):
             replies, logged = logged_count(client, leader, form, script, *KEYS)
-            # A lapsed lease sends a few to the log.
             assert (replies, logged < POLL_COUNT / 2) == ({"[[], b'here']"}, True)
             # A pipelined push must not be overtaken.
             assert client.pipeline([request(["LPUSH", "waiting", "job"]), request([form, script, *KEYS])]) == [1, b"job"]

@@ -1,5 +1,5 @@
 // Preloaded into a server, moves the time of day that it sees by the nanoseconds in the file CLOCK_FILE, which may change at
-// any moment. The clocks that only run forward stay as they are.
+// any moment. The file's second number is the time for which the machine has stood still, which its monotonic clocks have missed.
 //
 // It also makes each fsync take a millisecond longer, as on a cloud disk, so that a WAL has two writes in flight.
 #define _GNU_SOURCE
@@ -22,7 +22,7 @@ __attribute__((constructor)) static void begin(void) {
     const char *path = getenv("CLOCK_FILE");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0) return;
-    void *shared = mmap(NULL, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
+    void *shared = mmap(NULL, 2 * sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
     close(file);
     if (shared != MAP_FAILED) offset = shared;
 }
@@ -30,8 +30,10 @@ __attribute__((constructor)) static void begin(void) {
 int clock_gettime(clockid_t clock, struct timespec *now) {
     if (!real_clock_gettime) real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
     int status = real_clock_gettime(clock, now);
-    if (status != 0 || !offset || (clock != CLOCK_REALTIME && clock != CLOCK_REALTIME_COARSE)) return status;
-    int64_t moved = now->tv_sec * second + now->tv_nsec + *offset;
+    int is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
+    int is_monotonic = clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE || clock == CLOCK_BOOTTIME;
+    if (status != 0 || !offset || !(is_wall || is_monotonic)) return status;
+    int64_t moved = now->tv_sec * second + now->tv_nsec + (is_wall ? offset[0] : -offset[1]);
     now->tv_sec = moved / second;
     now->tv_nsec = moved % second;
     return 0;

@@ -21,6 +21,8 @@ class Fault:
     moves_copies = False
     # Whether it changes Martlet's files. Such a fault, too, strikes only when it is named.
     corrupts = False
+    # Whether it stops a node's clocks, by which clients' staleness bounds are measured. The same holds for such a fault.
+    stops_clocks = False
 
     def __init__(self, nodes, random):
         self.nodes = nodes
@@ -267,6 +269,22 @@ class Pause(Kill):
         world.host(self.node).signal(signal.SIGCONT)
 
 
+class Freeze(Kill):
+    says = "The node's virtual machine is paused with its clocks. Afterwards its clients reach it sooner than its peers do."
+    stops_clocks = True
+
+    def begin(self, world):
+        world.host(self.node).pause()
+        self.since = time.monotonic_ns()
+        world.network.set(self, [rule(*pair, "DROP") for pair in sorted(between([self.node], self.others()))])
+
+    def end(self, world):
+        world.host(self.node).hold_back_clocks(time.monotonic_ns() - self.since)
+        world.host(self.node).signal(signal.SIGCONT)
+        time.sleep(0.2)
+        world.network.clear(self)
+
+
 class Restart(Fault):
     lane = "machines"
     says = "All nodes are killed at once. At the end all are started again."
@@ -478,4 +496,4 @@ FAULTS = {
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
     "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split, "zone": Zone,
-    "flip-bit": FlipBit, "truncate": Truncate, "lost-tail": LostTail}
+    "flip-bit": FlipBit, "truncate": Truncate, "lost-tail": LostTail, "freeze": Freeze}

@@ -33,7 +33,8 @@ class Host:
         # Whether the processes were asked to exit for an upgrade.
         self.is_upgrading = False
         self.clock = path / f"clock-{number}"
-        self.set_clock(0)
+        self.clock.write_bytes(bytes(16))
+        self.frozen_nanoseconds = 0
         self.environment = dict(os.environ, LD_PRELOAD=str(clock_library), CLOCK_FILE=str(self.clock))
 
     def start(self):
@@ -92,8 +93,15 @@ class Host:
 
     def set_clock(self, seconds):
         """Lets the time of day on this host be wrong by some seconds."""
-        with open(self.clock, "r+b" if self.clock.exists() else "wb") as file:
+        with open(self.clock, "r+b") as file:
             file.write(struct.pack("=q", int(seconds * 1e9)))
+
+    def hold_back_clocks(self, nanoseconds):
+        """Makes the monotonic clocks miss a time in which all processes of this host were stopped."""
+        self.frozen_nanoseconds += nanoseconds
+        with open(self.clock, "r+b") as file:
+            file.seek(8)
+            file.write(struct.pack("=q", self.frozen_nanoseconds))
 
 
 def clock_library(path):

@@ -1,0 +1,60 @@
+"""With default settings, a leader answers only what a quorum has confirmed, and logs no read or empty poll for that."""
+import contextlib
+import os
+import select
+import signal
+import subprocess
+
+import harness
+import pytest
+from harness import request
+from pipelines import Connection, leader_of
+
+POLL = ("EVAL", "return redis.call('lpop', KEYS[1])", 1, "jobs")
+UNLOGGED = [(("GET", "x"), b"1"), (("DEL", "session"), 0), (("SET", "x", 2, "NX"), None), (("LPOP", "jobs"), None), (POLL, None)]
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with harness.cluster(3) as started:
+        started.hold_leaders()
+        with Connection(started.nodes[0]["plain_port"]) as client:
+            client.run("SET", "x", 1)
+            client.run(*POLL)
+        yield started
+
+
+@pytest.mark.parametrize(("words", "reply"), UNLOGGED)
+def test_a_leader_that_hears_no_follower_answers_nothing(nodes, words, reply):
+    leader = nodes.nodes[leader_of(nodes) - 1]
+    with Connection(leader["plain_port"]) as client, Connection(leader["plain_port"]) as other:
+        assert client.run(*words) == reply
+        with contextlib.ExitStack() as stopped:
+            for node in nodes.nodes:
+                if node is not leader:
+                    os.kill(node["pid"], signal.SIGSTOP)
+                    stopped.callback(os.kill, node["pid"], signal.SIGCONT)
+                    harness.wait_until(lambda pid=node["pid"]: is_stopped(pid), 10, "the follower has stopped")
+            client.socket.sendall(request(words))
+            # Each takes an iteration of the leader's event loop.
+            for _ in range(3):
+                other.run("PING")
+            assert not select.select([client.socket], [], [], 0)[0]
+        assert client.reply() == reply
+
+
+def is_stopped(pid):
+    with open(f"/proc/{pid}/stat") as stat:
+        return stat.read().rpartition(")")[2].split()[0] == "T"
+
+
+def test_reads_and_empty_polls_are_not_logged_beside_a_spread_rule(nodes):
+    subprocess.run([harness.MARTLET, "spread", f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}", "--add", "c:"], check=True, timeout=300)
+    requests = [*UNLOGGED, *((("GET", f"c:{number}"), None) for number in range(20))]
+    for node in nodes.nodes:
+        with Connection(node["plain_port"]) as client:
+            before = client.info("martlet_entries_applied")
+            for words, reply in requests * 40:
+                assert client.run(*words) == reply
+            # The end of the move and the periodic state checks are logged too. One kind of request alone would add 40.
+            assert client.info("martlet_entries_applied") - before < 40
