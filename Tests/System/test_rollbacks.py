@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterator
 
 import pytest
-
 from harness import MARTLET, wait_until
 from test_copied_directories import NEW, OK, OLD, Trio, attempt, kill, run, topology
 from test_founding import Server, servers
@@ -55,7 +54,7 @@ def assert_repaired(node: Server, other: Server) -> None:
     """The node completes a quorum without `other`."""
     node.wait_ready()
     wait_until(lambda: subprocess.run([MARTLET, "health", "--cluster", f"--connect=127.0.0.1:{node.admin_port}"],
-                                      capture_output=True, timeout=60).returncode == 0, 20, node.warnings)
+                                      check=False, capture_output=True, timeout=60).returncode == 0, 20, node.warnings)
     kill(other)
     assert run(node, "SET", "other", "value") == OK
     assert run(node, "GET", "key") == NEW
