@@ -1,6 +1,7 @@
 """With default settings, a leader answers only what a quorum has confirmed, and logs no read or empty poll for that."""
 import contextlib
 import os
+import pathlib
 import select
 import signal
 import subprocess
@@ -44,8 +45,7 @@ def test_a_leader_that_hears_no_follower_answers_nothing(nodes, words, reply):
 
 
 def is_stopped(pid):
-    with open(f"/proc/{pid}/stat") as stat:
-        return stat.read().rpartition(")")[2].split()[0] == "T"
+    return all(stat.read_text().rpartition(")")[2].split()[0] == "T" for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat"))
 
 
 def test_reads_and_empty_polls_are_not_logged_beside_a_spread_rule(nodes):

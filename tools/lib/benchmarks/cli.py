@@ -14,15 +14,15 @@ import harness
 
 from . import machine, method_page, network_report, page, report, scale_report
 from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, distance, element_sizes, failover, fragmentation, hung_leader,
-                   idle, imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
-                   scale, snapshots, spread_keys, standalone_port, thread_scaling, throughput)
+                   idle, imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_costs,
+                   read_scaling, scale, snapshots, spread_keys, standalone_port, thread_scaling, throughput)
 from .options import Options
 from .rounds import Result, progress
 
 # In the order of execution. The manual's main rows come first, so that an interrupted run has them.
 JOBS = (applications, standalone_port, cpu_cost, failover, hung_leader, throughput, pubsub, queues, read_scaling, keys_at_rest, idle, multi_key,
         thread_scaling, loop_affinity, snapshots, blocked_readers, element_sizes, loop_stalls, large_values, cache, fragmentation, imports, builds,
-        proxy_reads, spread_keys, cloud, scale, distance)
+        read_costs, proxy_reads, spread_keys, cloud, scale, distance)
 ROWS = [row for job in JOBS for row in job.ROWS]
 # Names that --only accepts for several rows.
 GROUPS = {"applications": applications.ROWS, "standalone-port": standalone_port.ROWS, "cpu": cpu_cost.ROWS, "queues": queues.ROWS,
@@ -48,7 +48,7 @@ def parse_arguments(description: str) -> argparse.Namespace:
     parser.add_argument("--only", action="append", choices=[*GROUPS, *ROWS], metavar="ROW",
                         help=f"this group or row only, repeatable: {', '.join([*GROUPS, *ROWS])}")
     parser.add_argument("--against", type=lambda text: pathlib.Path(text).resolve(), metavar="PROGRAM",
-                        help=f"the other build of Martlet for the row '{builds.ROW}' (default: this one)")
+                        help=f"the other build of Martlet for the rows '{builds.ROW}' and '{read_costs.ROW}' (default: this one)")
     parser.add_argument("--publish", action="store_true",
                         help="measure the rows of docs/benchmarks.md, and rewrite it, its data, its charts and the README's summary; "
                              "scale and distance are measured only if --only names them")

@@ -3,8 +3,8 @@ from collections.abc import Sequence
 
 from . import network_report
 from .jobs import (applications, blocked_readers, builds, cache, cloud, cpu_cost, element_sizes, failover, fragmentation, hung_leader, idle,
-                   imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_scaling,
-                   snapshots, spread_keys, standalone_port, thread_scaling, throughput)
+                   imports, keys_at_rest, large_values, loop_affinity, loop_stalls, multi_key, proxy_reads, pubsub, queues, read_costs,
+                   read_scaling, snapshots, spread_keys, standalone_port, thread_scaling, throughput)
 from .rounds import Result
 
 # The single-row sections between throughput and pub/sub, in page order.
@@ -28,6 +28,7 @@ SECTIONS = {
     fragmentation.ROW: fragmentation.markdown,
     imports.ROW: imports.markdown,
     builds.ROW: builds.markdown,
+    read_costs.ROW: read_costs.markdown,
 }
 
 
