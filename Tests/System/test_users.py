@@ -272,7 +272,7 @@ def away(nodes):
 
 @suite.test
 def alone(nodes):
-    """a node that starts without a majority goes by the changes that it had before it was killed"""
+    """a node that starts without a majority accepts no password until its users are current"""
     set_user(nodes, "leaked reset on >old ~* +@all")
     set_user(nodes, "leaked <old >new")
     for number in (1, 2, 3):
@@ -280,10 +280,12 @@ def alone(nodes):
     nodes.restart(3)
     port = nodes.nodes[2]["plain_port"]
     try:
-        assert (login(port, "leaked", "old")[:10], login(port, "leaked", "new")) == (WRONG, OK)
+        assert [login(port, "leaked", word)[:8] for word in ("old", "new")] == [b"-LOADING"] * 2
     finally:
         nodes.start()
         nodes.wait_ready()
+    wait_until(lambda: login(port, "leaked", "new") == OK, 10, "the node has the current users")
+    assert login(port, "leaked", "old")[:10] == WRONG
 
 
 @suite.test
