@@ -43,12 +43,33 @@ extension ControlPlaneCore {
         let all = [GroupID.metadata] + known.shards.keys + known.splits.values.map(\.child)
         let leaderless = all.filter { !groups.hasLeader($0, now: now) }
         if leaderless.isEmpty { return "every shard has a leader: there is nothing to recover" }
-        guard !lost.isEmpty || quarantines.all.contains(where: { leaderless.contains($0.group) })
+        guard !lost.isEmpty || unusableReplicas.contains(where: { leaderless.contains($0.group) })
         else {
             return
                 "every node is reachable and its replicas are usable: the leaderless shards should elect leaders soon"
         }
         return nil
+    }
+
+    /// Quarantined replicas, and voters whose node already hosts their successor and so no longer reports them.
+    private var unusableReplicas: [QuarantinedReplica] {
+        var unusable = quarantines.all
+        for (group, report) in groups.own {
+            let members = report.status.configuration.members
+            for member in members {
+                let planned = [metadata, formerMetadata].compactMap {
+                    group == .metadata
+                        ? $0.nodes[member.node]?.metadataReplica
+                        : $0.shards[group]?.replica(on: member.node)
+                }
+                let listed = members.filter { $0.node == member.node }.map(\.replica)
+                guard (planned + listed).contains(where: { $0 > member.replica }) else { continue }
+                unusable.append(
+                    QuarantinedReplica(
+                        group: group, replica: member.replica, reason: "it was replaced"))
+            }
+        }
+        return unusable
     }
 
     private func isSilent(_ node: NodeID) -> Bool {
@@ -75,7 +96,7 @@ extension ControlPlaneCore {
 
     /// Lets the leaderless shards continue, once all surviving peers have reported their logs.
     mutating func continueRecovery(now: Instant, into effects: inout [ControlPlaneEffect]) {
-        let (survivors, lost, unusable) = (recoveringPeers, recovery.lostNodes, quarantines.all)
+        let (survivors, lost, unusable) = (recoveringPeers, recovery.lostNodes, unusableReplicas)
         // The voters would wait forever for a learner of an earlier release.
         let mayPromote = survivors.allSatisfy {
             peers.featureVersion(of: $0) >= FeatureVersion.spreadRules

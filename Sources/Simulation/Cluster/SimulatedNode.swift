@@ -41,6 +41,8 @@ struct SimulatedNode {
     /// Set while the node has lost power in periodic mode and not caught up since: the latest time up to
     /// which everything that it wrote was certainly on disk.
     var forgotSince: UInt64?
+    /// Whether it has dropped an invalid write at a start, and not caught up since.
+    var hasDroppedWrite = false
 
     static let identityFile = "identity"
     var identityDisk: Int { disks.count - 1 }

@@ -136,6 +136,9 @@ package struct SimulationPlan: Sendable {
     var nodeDurability: Durability { periodicDatabase == nil ? durability : .sync }
     /// Whether replicas that may lack periodic entries give up waiting for the others, so that one power cut can lose some.
     var limitsAmnesia: Bool { isDurabilityDrill || periodicDatabase != nil && seed % 2 == 1 }
+    /// Whether a replica may be lost while another node is on probation. The operator must then force a recovery, whose gap in a capture
+    /// stream the checkers don't model.
+    var forcesRecoveries: Bool { nodeDurability == .periodic || seed < 500_001 && seed % 4 == 0 }
     var isAboutCapture: Bool { Self.firstCaptureSeed..<Self.firstSearchSeed ~= seed }
     package var isAboutSplits: Bool {
         features?.contains(.splits) ?? (seed >= Self.firstSplitSeed && !isDrill)

@@ -26,7 +26,9 @@ extension World {
     private var mayLoseDisks: Bool {
         guard plan.lossOfMajority == nil, loss == nil, !isHealed,
             metadata.isFormed, metadata.departures.isEmpty,
-            nodes.allSatisfy({ $0.forgotSince == nil }),
+            nodes.allSatisfy({
+                $0.forgotSince == nil && ($0.isGone || !$0.hasDroppedWrite || plan.forcesRecoveries)
+            }),
             let voters = leaderStatuses[.metadata], voters.isSettled
         else { return false }
         // The status may predate a change that leaves no voter to spare.
@@ -111,7 +113,9 @@ extension World {
     ///
     /// - Returns: Whether the cluster can bear that now; else nothing is done.
     func wipe(_ node: Int) -> Bool {
-        guard mayLoseDisks, let id = replaceableNode(on: node) else { return false }
+        guard mayLoseDisks, plan.forcesRecoveries || areAllWitnessed,
+            let id = replaceableNode(on: node)
+        else { return false }
         loss = .node(id, machine: node)
         cutPower(node)
         emptyDisks(node, id)

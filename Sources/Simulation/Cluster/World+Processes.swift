@@ -55,11 +55,13 @@ extension World {
             let directory = WALDirectory(disk: nodes[node].disks[loop])
             var settings = loopSettings(node, nodeID, loop)
             settings.startDoubt = nodeSettings.startDoubt
-            let recovery = try WriteAheadLog.recover(
+            var recovery = try WriteAheadLog.recover(
                 from: directory, settings: settings.wal, deferral: .ofShards,
                 bootID: nodes[node].clock.bootID,
                 seed: random.next(), now: moment)
             if recovery.report.cut != nil { marks[.tornTails] += 1 }
+            if hidesTornWrite(of: node) { recovery.mayLackLastWrite = false }
+            if recovery.mayLackLastWrite { nodes[node].hasDroppedWrite = true }
             marks[.amnesiacStarts] += recovery.groups.count(where: \.isAmnesiac)
             checkPromises(of: nodeID, recovery.groups)
             let found = recovery.groups
@@ -276,13 +278,14 @@ extension World {
 
     /// Takes nodes that have caught up off the list of those that may have forgotten something.
     func noteRecoveries() {
-        for node in nodes.indices where nodes[node].forgotSince != nil {
+        for node in nodes.indices
+        where nodes[node].forgotSince != nil || nodes[node].hasDroppedWrite {
             if case .node(_, node)? = loss { continue }
             guard let process = nodes[node].process else { continue }
             let isWhole = process.loops.allSatisfy { host in
                 !host.core.isOnProbation && host.core.inspect().allSatisfy { !$0.isAmnesiac }
             }
-            if isWhole { nodes[node].forgotSince = nil }
+            if isWhole { (nodes[node].forgotSince, nodes[node].hasDroppedWrite) = (nil, false) }
         }
     }
 

@@ -6,9 +6,6 @@ import Topology
 
 /// Nodes that forget what they have acknowledged: disks return to a snapshot, or the last write of a WAL rots.
 extension World {
-    /// How long the operator watches a blocked shard before forcing a recovery.
-    private static let operatorPatience: UInt64 = .seconds(2)
-
     func identity(on disks: [VirtualDisk]) -> NodeIdentity? {
         disks.last?.read(SimulatedNode.identityFile).flatMap {
             try? NodeIdentity(decoding: $0, clusterName: nil)
@@ -122,16 +119,40 @@ extension World {
         emptyDisks(node, id)
     }
 
+    /// Whether a torn write counts as one that never began, so that it isn't a second loss.
+    func hidesTornWrite(of node: Int) -> Bool {
+        loss != nil && nodes[node].forgotSince == nil && !plan.forcesRecoveries
+    }
+
+    /// Whether no node depends on a single peer to vouch for it.
+    var areAllWitnessed: Bool {
+        let members = nodes.filter {
+            !$0.isGone && $0.featureVersion >= FeatureVersion.livenessReports
+        }
+        return members.allSatisfy { node in
+            guard let process = node.process, !process.controlPlane.core.isOnProbation else {
+                return false
+            }
+            let own = liveness(on: node.disks).own
+            let witnessCount = members.count { peer in
+                let mark = liveness(on: peer.disks).peers[process.nodeID]
+                return peer.index != node.index
+                    && RollbackGuard.Verdict(on: own, remembered: mark) == .vouches
+            }
+            return witnessCount >= min(2, members.count - 1)
+        }
+    }
+
     /// A node on probation needs all other replicas for an election. If one of them is lost, the operator follows the status.
     func overrideProbation() {
         let isBlocked =
-            isHealed && loss != nil && plan.lossOfMajority == nil
+            loss != nil && plan.lossOfMajority == nil
             && nodes.indices.contains { node in
                 nodes[node].process?.controlPlane.core.isWaitingOnProbation(now: moment(node).boot)
                     == true
             }
         blockedSince = isBlocked ? blockedSince ?? now : nil
-        guard let since = blockedSince, now - since >= Self.operatorPatience else { return }
+        guard let since = blockedSince, now - since >= .seconds(isHealed ? 2 : 10) else { return }
         isRecoveryForced = true
         request(.recover(without: lostNodes.keys))
     }

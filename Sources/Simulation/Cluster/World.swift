@@ -90,7 +90,7 @@ final class World {
     /// No disk finishes a write before the next reboot.
     var areDisksStalled = false
     var isHealed = false
-    /// Since when a node has reported that its probation blocks a shard, after the faults have ended.
+    /// Since when a node has reported that its probation blocks a shard.
     var blockedSince: UInt64?
     var isRecoveryForced = false
     /// When no request was under way any more after the last fault.
