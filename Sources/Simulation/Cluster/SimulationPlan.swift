@@ -233,6 +233,10 @@ package struct SimulationPlan: Sendable {
             // Only in these few runs can a learner keep what all voters lose.
             kinds[0] = .powerCutOfVoters
         }
+        // A rollback needs a cluster without another loss, so few of the drawn ones happen.
+        if durability == .sync, seed < 500_001, seed % 8 == 7, !kinds.contains(.oldCopy) {
+            kinds[1] = .oldCopy
+        }
         faults = []
         for number in 0..<Self.faultCount {
             let share = (Self.duration - .seconds(4)) / UInt64(Self.faultCount)
