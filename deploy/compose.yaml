@@ -7,9 +7,8 @@
 #     docker compose -f deploy/compose.yaml up --detach --wait
 #     docker compose -f deploy/compose.yaml --profile monitoring up --detach      # and Prometheus, on port 9090
 #     docker compose -f deploy/compose.yaml --profile backup up --detach          # and daily backups: docs/backups.md
-#     CONSOLE=0.0.0.0 docker compose -f deploy/compose.yaml up --detach           # and the console, on http://localhost:7080
 #
-# The console's port has no password, and can remove nodes. With CONSOLE, every container on this network can reach it.
+# The console is on http://localhost:7080. Log in as `default`, with PASSWORD.
 #
 # From this machine, ordinary Redis clients reach the nodes on ports 6379, 6380 and 6381. Redis Cluster and Sentinel clients
 # belong into the network of the containers: they are sent from one node to the other by name.
@@ -35,7 +34,7 @@ x-settings: &settings
   MARTLET_CLUSTER_BOOTSTRAP: manual
   MARTLET_CLUSTER_SEEDS: martlet-1:17000,martlet-2:17000,martlet-3:17000
   MARTLET_CLUSTER_SECRET: ${SECRET:?is what the servers know each other by; see the top of compose.yaml}
-  MARTLET_LISTEN_ADMIN: ${CONSOLE:-127.0.0.1}:7080
+  MARTLET_LISTEN_ADMIN: "[::]:7080"
   MARTLET_LISTEN_SENTINEL: "[::]:26379"
   MARTLET_LISTEN_REPLICA: "[::]:6380"
   # The data memory limit, within mem_limit. The process needs the rest: docs/capacity.md, Memory.

@@ -48,11 +48,13 @@ struct ClusterAccessOptions: ParsableArguments {
         }
         return ClusterAccess(
             addresses: [address],
-            server: ServerAccess(user: user, password: try password(), tls: try tls.client()),
+            server: ServerAccess(
+                user: user, password: try Self.password(file: passwordFile), tls: try tls.client()),
             byteCountPerSecond: byteCount)
     }
 
-    private func password() throws -> String? {
+    /// The contents of `--password-file`, or else `REDISCLI_AUTH`.
+    static func password(file passwordFile: String?) throws -> String? {
         guard let passwordFile else {
             return ProcessInfo.processInfo.environment["REDISCLI_AUTH"]
         }

@@ -9,7 +9,7 @@ import Testing
 
 @Suite("The admin listener") struct AdminRoutesTests {
     private let routes = AdminRoutes(
-        source: FixedStatus(fixed: sampleReport()),
+        source: { FixedStatus(fixed: sampleReport()) },
         names: ListenerNames([
             Address(host: "Node1.example.org", port: 7080), Address(host: "10.0.0.1", port: 7000),
         ]))

@@ -44,6 +44,8 @@ func sampleReport() -> StatusReport {
 /// A node that never changes.
 struct FixedStatus: StatusSource {
     let fixed: StatusReport
+    var fixedVerdict = AdminAccess.Verdict.admitted
+    func verdict(on login: AdminLogin, from address: String) -> AdminAccess.Verdict { fixedVerdict }
     func report() -> StatusReport { fixed }
     func history() -> HistoryReport {
         HistoryReport(milliseconds: 2000, nodes: [], slow: [], problems: [])
@@ -314,8 +316,7 @@ struct StatusTests {
             let error = #expect(throws: SystemError.self) {
                 _ = try AdminServer(
                     address: client.address, names: ListenerNames([]),
-                    source: FixedStatus(fixed: sampleReport())
-                ) { _ in }
+                    source: { FixedStatus(fixed: sampleReport()) }, log: { _ in })
             }
             expect(error?.isAddressInUse, equals: true)
         }
@@ -327,8 +328,7 @@ struct StatusTests {
         SignalWatcher.ignoreBrokenPipes()
         let server = try AdminServer(
             address: Address(host: "127.0.0.1", port: 0), names: ListenerNames([]),
-            source: FixedStatus(fixed: report)
-        ) { _ in }
+            source: { FixedStatus(fixed: report) }, log: { _ in })
         defer { server.stop() }
         // The tests beside this one may take all threads for minutes. The listener then closes connections that it can't
         // answer in time: that is no reason to fail.

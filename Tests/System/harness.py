@@ -375,19 +375,34 @@ def cluster(nodes=3, settings=(), settled=True):
 
 
 def admin(node, path):
-    """(status, body) of a node's admin listener; status 0 when it doesn't answer."""
+    """(status, body) of a node's admin listener; status 0 when it doesn't answer.
+
+    Like `martlet cluster`, it repeats a request that needs a login on the node's operator socket."""
     import http.client
-    import urllib.error
-    import urllib.request
-    try:
-        url = f"http://127.0.0.1:{node['admin_port']}{path}"
-        with urllib.request.urlopen(url, timeout=10) as answer:
+
+    def get(local=None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node["admin_port"], timeout=10)) as connection:
+            if local:
+                connection.sock = socket.socket(socket.AF_UNIX)
+                connection.sock.settimeout(10)
+                connection.sock.connect(local)
+            connection.request("GET", path)
+            answer = connection.getresponse()
             return answer.status, answer.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read()
+
+    try:
+        status, body = get()
+        if status in (401, 503) and b'"socket":' in body:
+            return get(operator_socket(node["admin_port"], body))
+        return status, body
     # An HTTPException is an answer that ended half-way: the node died.
-    except (urllib.error.URLError, http.client.HTTPException, OSError):
+    except (http.client.HTTPException, OSError):
         return 0, b""
+
+
+def operator_socket(port, refusal):
+    """The address of the Unix socket that the body of an admin listener's refusal describes."""
+    return f"\0martlet-admin-{port}-{json.loads(refusal)['socket']['token']}"
 
 
 @contextlib.contextmanager

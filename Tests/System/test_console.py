@@ -342,6 +342,26 @@ def moves(_nodes, browser, _disk):
         console.page.close()
 
 
+@suite.test
+def login(_nodes, browser, _disk):
+    """with a password, the console needs a login, and ends it when the user is deleted"""
+    with cluster(1, ["security.password=secret"]) as nodes, nodes.connect() as client:
+        client.run("AUTH", "secret")
+        assert client.run("ACL", "SETUSER", "viewer", "on", ">v", "+info") == b"+OK\r\n"
+        address = f"127.0.0.1:{nodes.nodes[0]['admin_port']}/"
+        with browser.new_context(http_credentials={"username": "viewer", "password": "wrong"}) as context:
+            assert context.new_page().goto(f"http://{address}").status == 401
+        with browser.new_context(http_credentials={"username": "viewer", "password": "v"}) as context:
+            page = context.new_page()
+            page.goto(f"http://viewer:v@{address}")
+            page.wait_for_selector("#main")
+            page.click("#observe")
+            page.wait_for_selector("#prefix-state:has-text('lacks the permission +@admin')")
+            client.run("ACL", "DELUSER", "viewer")
+            page.wait_for_selector("#health:has-text('Not logged in')")
+            assert page.is_hidden("#main")
+
+
 def main():
     if CHROMIUM is None:
         suite.skip_all("needs chromium")

@@ -7,6 +7,7 @@ without a pause, ten times: that is over before another server leads. So it only
 
 With --long the image is built from its first stage on.
 """
+import base64
 import contextlib
 import http.client
 import itertools
@@ -108,19 +109,22 @@ def proxy_health(cluster, workers, lost):
 
 @suite.test
 def console(cluster, workers, lost):
-    """with the settings of compose.yaml and CONSOLE, the console answers from outside its container"""
+    """with the settings of compose.yaml, the console answers from outside its container, after a login"""
     service = yaml.safe_load((ROOT / "deploy/compose.yaml").read_text())["services"]["martlet-1"]
     assert "127.0.0.1:7080:7080" in service["ports"]
     script = "".join(f'{name}="{value}" ' for name, value in service["environment"].items()) + "exec martlet serve"
     address = f"{SUBNET}.{next(cluster.hosts)}"
-    cluster.podman("run", "--detach", "--name", "console", "--network", f"martlet:ip={address}", "--env", "CONSOLE=0.0.0.0",
+    cluster.podman("run", "--detach", "--name", "console", "--network", f"martlet:ip={address}",
                    "--env", f"PASSWORD={PASSWORD}", "--env", "SECRET=another-cluster-secret", "martlet", "sh", "-c", script)
 
-    def is_served():
+    def status(**headers):
         with contextlib.suppress(ConnectionRefusedError), contextlib.closing(http.client.HTTPConnection(address, 7080, timeout=120)) as browser:
-            browser.request("GET", "/", headers={"Host": "localhost:7080"})
-            return browser.getresponse().status == 200
-    wait_until(is_served, 30, "the console is served")
+            browser.request("GET", "/", headers={"Host": "localhost:7080", **headers})
+            return browser.getresponse().status
+    login = "Basic " + base64.b64encode(f"default:{PASSWORD}".encode()).decode()
+    wait_until(lambda: status(Authorization=login) == 200, 30, "the console is served")
+    assert status() == 401
+    assert '"node"' in cluster.podman("exec", "console", "martlet", "cluster", "status", "--json")
     cluster.podman("kill", "console")
 
 

@@ -5,7 +5,7 @@
 enum ConsolePage {
     /// Forbids other origins, and any script or style but the page's own.
     static let securityPolicy =
-        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-tfuKG4ULYlth6byfTiFf6tgF0afj4M+mwSRNGXKZwNY='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+        "default-src 'none'; connect-src 'self'; img-src data:; script-src 'sha256-p2uk6XW+nvB1U2G9Vm9pbQhbxeZ3jBo4YI2G4RfdKzE='; style-src 'sha256-o27I69cKeTeoL46LlAatWQC09mbWKzFEV/gbSgRbMLA='; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
     static let text = #"""
 <!doctype html>
@@ -146,6 +146,8 @@ let recent = null;
 let inventory = null;
 // When the node answered last, and since when it hasn't.
 let silentSince = null;
+// Why the node refuses this login. The page then stops asking, because each request would open the browser's login dialog.
+let refusal = null;
 
 // MARK: Words
 
@@ -595,7 +597,7 @@ async function followPrefixes(seconds) {
   const state = document.getElementById("prefix-state");
   try {
     if (seconds) {
-      const answer = await fetch("prefixes", {
+      const answer = await fetch(url("prefixes"), {
         method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ seconds }),
         signal: AbortSignal.timeout(10000) });
       if (!answer.ok) throw new Error((await answer.json()).error);
@@ -607,7 +609,7 @@ async function followPrefixes(seconds) {
     if (secondsLeft === undefined) return;
   } catch (error) {
     state.textContent = `Failed: ${error.message}`;
-    if (seconds) return;
+    if (seconds || refusal) return;
   }
   clearTimeout(prefixTimer);
   prefixTimer = setTimeout(() => followPrefixes(), 1000);
@@ -734,17 +736,30 @@ function showHistory() {
 
 // MARK: Asking
 
+// A relative URL would inherit credentials from the page's address, and fetch rejects those.
+const url = path => new URL(path, location.origin + location.pathname);
+
 async function ask(path) {
-  const answer = await fetch(path, { cache: "no-store", signal: AbortSignal.timeout(2000) });
-  if (!answer.ok) throw new Error(`${path}: ${answer.status}`);
-  return answer.json();
+  const answer = await fetch(url(path), { cache: "no-store", signal: AbortSignal.timeout(2000) });
+  if (answer.ok) return answer.json();
+  const { error } = await answer.json();
+  if (answer.status === 401 || answer.status === 403) refusal = error;
+  throw new Error(error, { cause: answer.status });
+}
+
+function showRefusal(title, ...reason) {
+  document.title = document.getElementById("health").textContent = title;
+  document.getElementById("health").className = "warning";
+  document.getElementById("main").hidden = true;
+  document.getElementById("cluster").textContent = "";
+  show("problems", title, () => [make("div", "problem warning", ...reason)]);
 }
 
 // The cluster scans its keys only while this asks, so a hidden page doesn't.
 async function followInventory() {
   const answer = document.hidden ? null : await ask("inventory").catch(console.warn);
   if (answer) inventory = answer.age <= 15 ? answer : null;
-  setTimeout(followInventory, 1000);
+  if (!refusal) setTimeout(followInventory, 1000);
 }
 
 async function refresh() {
@@ -754,8 +769,17 @@ async function refresh() {
     if (!recent || Date.now() - recent.at > 1900) recent = { ...await ask("history"), at: Date.now() };
     silentSince = null;
   } catch (error) {
-    silentSince ??= Date.now();
     console.warn(error);
+    if (refusal) {
+      const link = make("a", "", "Log in");
+      link.href = url("");
+      return showRefusal("Not logged in", `The node answered: ${refusal}. `, link);
+    }
+    if (error.cause === 503 && error.message.includes("current users")) {
+      showRefusal("This node is starting", `The node answered: ${error.message}.`);
+      return setTimeout(refresh, 500);
+    }
+    silentSince ??= Date.now();
   }
   if (topology) showHealth();
   if (topology?.starting) {

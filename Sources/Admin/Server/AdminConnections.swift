@@ -9,6 +9,9 @@ import Telemetry
 private final class AdminConnection {
     let number: UInt64
     let socket: TCPConnection
+    let caller: AdminCaller
+    /// The caller's address without its port.
+    let host: String
     /// Ends what takes too long.
     let timer: LoopTimer
     var reader = HTTPRequestReader()
@@ -16,9 +19,12 @@ private final class AdminConnection {
     var isBeingAnswered = false
     var unsent: [UInt8] = []
 
-    init(number: UInt64, socket: TCPConnection, timer: LoopTimer) {
+    init(number: UInt64, socket: TCPConnection, caller: AdminCaller, host: String, timer: LoopTimer)
+    {
         self.number = number
         self.socket = socket
+        self.caller = caller
+        self.host = host
         self.timer = timer
     }
 }
@@ -40,6 +46,8 @@ final class AdminConnections {
     private let log: @Sendable (String) -> Void
     private var failures = FailureLog()
     private var listener: TCPListener?
+    private var operatorListener: TCPListener?
+    private var operatorSocket: OperatorSocket?
     private var answers: Mailbox<Answer>?
     /// The oldest first.
     private var connections: [AdminConnection] = []
@@ -65,34 +73,62 @@ final class AdminConnections {
         }
         answers = try Mailbox(loop: loop) { [unowned self] in $0.forEach(deliver) }
         let listener = try TCPListener(loop: loop, address: socketAddress) { [unowned self] in
-            accept($0)
+            acceptTCP($0)
         }
         self.listener = listener
-        return listener.boundAddress ?? address
+        let bound = listener.boundAddress ?? address
+        if routes.purpose == .admin { listenForOperators(port: bound.port) }
+        return bound
+    }
+
+    /// A sandbox may forbid Unix sockets. Passwords still work then.
+    private func listenForOperators(port: UInt16) {
+        let local = OperatorSocket()
+        do throws(SystemError) {
+            operatorListener = try TCPListener(loop: loop, socket: local.socket(ofPort: port)) {
+                [unowned self] socket, user in
+                var caller = AdminCaller()
+                caller.address = "uid:\(user.map { "\($0)" } ?? "unknown")"
+                caller.isOperator = local.admits(user: user)
+                accept(socket, from: caller, host: caller.address)
+                socket.resume()
+            }
+            operatorSocket = local
+        } catch {
+            log("root and the node's user need a password on the admin port: \(error)")
+        }
     }
 
     // MARK: Requests
 
-    private func accept(_ socket: TCPConnection) {
+    private func acceptTCP(_ socket: TCPConnection) {
+        let remote = socket.remoteAddress
+        let host = remote?.host ?? "an unknown address"
+        var caller = AdminCaller()
+        if let remote { caller.address = "\(remote)" }
+        caller.operatorSocket = operatorSocket
+        accept(socket, from: caller, host: host)
+        socket.offerTLS { [unowned self] in offer(to: host) }
+        socket.resume()
+    }
+
+    private func accept(_ socket: TCPConnection, from caller: AdminCaller, host: String) {
         makeRoom()
         lastNumber += 1
         let connection = AdminConnection(
-            number: lastNumber, socket: socket, timer: LoopTimer(loop: loop))
+            number: lastNumber, socket: socket, caller: caller, host: host,
+            timer: LoopTimer(loop: loop))
         connections.append(connection)
         socket.onReceive = { [unowned self] _, bytes in receive(bytes, on: connection) }
-
-        let host = socket.remoteAddress?.host ?? "an unknown address"
         socket.onEnd = { [unowned self] _, error in
             if let failure = error?.tlsFailure {
                 say("\(listenerName), a client at \(host)", "TLS: \(failure)")
             }
             end(connection)
         }
-        socket.offerTLS { [unowned self] in offer(to: host) }
         connection.timer.start(milliseconds: AdminLimits.requestMilliseconds) { [unowned self] in
             expire(connection)
         }
-        socket.resume()
     }
 
     /// Probes and the tools on this machine need no TLS.
@@ -145,10 +181,11 @@ final class AdminConnections {
         unansweredCount += 1
         connection.isBeingAnswered = true
         limitAnswer(of: connection)
-        Task(executorPreference: tasks) { [routes, number = connection.number] in
+        Task(executorPreference: tasks) {
+            [routes, number = connection.number, caller = connection.caller] in
             let result: Result<HTTPResponse, HTTPRefusal>
             do throws(HTTPRefusal) {
-                result = .success(try await routes.answer(request))
+                result = .success(try await routes.answer(request, from: caller))
             } catch {
                 result = .failure(error)
             }
@@ -172,10 +209,9 @@ final class AdminConnections {
 
     private func refuse(_ connection: AdminConnection, _ refusal: HTTPRefusal) {
         let request = connection.reader.request
-        let sender = connection.socket.remoteAddress?.host ?? "a disconnected client"
         say(
             "\(listenerName), status \(refusal.status.rawValue)",
-            "\(HTTPRefusal.quote("\(request.method) \(request.path)")) from \(sender): \(refusal.reason)"
+            "\(HTTPRefusal.quote("\(request.method) \(request.path)")) from \(connection.host): \(refusal.reason)"
         )
         limitAnswer(of: connection)
         send(

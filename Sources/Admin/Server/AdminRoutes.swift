@@ -6,6 +6,8 @@ import Telemetry
 
 /// Where the admin listener gets its answers from.
 package protocol StatusSource: Sendable {
+    /// Checks a login, and records a denial in `ACL LOG`.
+    func verdict(on login: AdminLogin, from address: String) async throws -> AdminAccess.Verdict
     /// What the node knows of its cluster at this moment.
     func report() async throws -> StatusReport
     func readiness() async throws -> Readiness
@@ -25,7 +27,9 @@ package protocol StatusSource: Sendable {
 }
 
 extension StatusSource {
-    package func readiness() async throws -> Readiness { Readiness(try await report()) }
+    package func readiness() async throws -> Readiness {
+        Readiness(try await report())
+    }
     package func observePrefixes(seconds: Int) async throws -> String? {
         "the node is still starting"
     }
@@ -104,6 +108,8 @@ package struct JoinRequest: Codable, Sendable {
 package struct AdminOutcome: Codable, Sendable {
     /// Why the request is refused; absent when it was sent on.
     package var error: String?
+    /// Present if the request was refused because it had no credentials.
+    package var socket: OperatorSocket?
 }
 
 /// The paths of the admin listener, and of the metrics listener, which has some of them.
@@ -114,7 +120,8 @@ package struct AdminRoutes: Sendable {
         case metrics
     }
 
-    package let source: any StatusSource
+    /// Called once per request, so that the source that has checked a login also answers.
+    package let source: @Sendable () -> any StatusSource
     package let names: ListenerNames
     package var purpose = Purpose.admin
 
@@ -126,6 +133,7 @@ package struct AdminRoutes: Sendable {
         // The console.
         "": reading, "inventory": reading,
     ]
+    /// The only paths that need no login. They must show no key names.
     private static let metricsPaths = ["livez", "readyz", "metrics"]
 
     private var methods: [String: [String]] {
@@ -134,7 +142,9 @@ package struct AdminRoutes: Sendable {
     }
 
     /// - Throws: ``HTTPRefusal`` when the request may not be served, or the node doesn't answer.
-    package func answer(_ request: HTTPRequest) async throws(HTTPRefusal) -> HTTPResponse {
+    package func answer(_ request: HTTPRequest, from caller: AdminCaller = AdminCaller())
+        async throws(HTTPRefusal) -> HTTPResponse
+    {
         let path = request.path.split(separator: "/").joined(separator: "/")
         guard let methods = methods[path] else {
             let paths = self.methods.keys.sorted().map { "/" + $0 }.joined(separator: ", ")
@@ -147,9 +157,16 @@ package struct AdminRoutes: Sendable {
             response.allowedMethods = allowed
             return response
         }
+        let source = source()
         do {
-            switch path {
             // Probes and Prometheus may use any name of the host.
+            if !Self.metricsPaths.contains(path) {
+                try names.check(request)
+                if let challenge = try await challenge(request, from: caller, source) {
+                    return challenge
+                }
+            }
+            switch path {
             case "livez": return Self.json(Liveness(), .ok)
             case "readyz":
                 let readiness = try await source.readiness()
@@ -159,46 +176,38 @@ package struct AdminRoutes: Sendable {
                     .ok, contentType: MetricsText.contentType,
                     body: Array(try await source.metrics().utf8))
             case "topology":
-                try names.check(request)
                 return Self.json(try await source.report(), .ok)
             case "history":
-                try names.check(request)
                 return Self.json(try await source.history(), .ok)
             case "inventory":
-                try names.check(request)
                 return Self.json(try source.inventory(), .ok)
             case "":
-                try names.check(request)
                 return HTTPResponse(
                     .ok, contentType: "text/html; charset=utf-8",
                     securityPolicy: ConsolePage.securityPolicy, body: Array(ConsolePage.text.utf8))
             case "prefixes":
-                try names.check(request)
                 guard request.method == "POST" else { return Self.json(source.prefixes, .ok) }
-                return try await observePrefixes(request)
+                return try await observePrefixes(request, source)
             case "bootstrap":
-                try names.check(request)
                 return try await change(
-                    request, [String: String].self, { $0.isEmpty ? .bootstrap : nil },
+                    request, source, [String: String].self, { $0.isEmpty ? .bootstrap : nil },
                     expected: "{}")
             case "join":
-                try names.check(request)
                 return try await change(
-                    request, JoinRequest.self, \.adminRequest, expected: "{\"peer\": \"HOST:PORT\"}"
+                    request, source, JoinRequest.self, \.adminRequest,
+                    expected: "{\"peer\": \"HOST:PORT\"}"
                 )
             case "removals":
-                try names.check(request)
                 return try await change(
-                    request, RemovalRequest.self, \.adminRequest,
+                    request, source, RemovalRequest.self, \.adminRequest,
                     expected: "{\"node\": ID, \"cancel\": false}")
             case "recoveries":
-                try names.check(request)
                 return try await change(
-                    request, RecoveryRequest.self, \.adminRequest, expected: "{\"lost\": [ID, …]}")
+                    request, source, RecoveryRequest.self, \.adminRequest,
+                    expected: "{\"lost\": [ID, …]}")
             default:
-                try names.check(request)
                 return try await change(
-                    request, DepartureRequest.self, \.adminRequest,
+                    request, source, DepartureRequest.self, \.adminRequest,
                     expected: "{\"node\": ID, \"successor\": ID}")
             }
         } catch let refusal as HTTPRefusal {
@@ -208,9 +217,57 @@ package struct AdminRoutes: Sendable {
         }
     }
 
+    /// Checks the request's login.
+    ///
+    /// - Returns: `nil` if it is admitted, or the answer if it lacks credentials. Every browser and command begins without them, so
+    ///   that is not logged.
+    /// - Throws: ``HTTPRefusal`` if its credentials are refused.
+    private func challenge(
+        _ request: HTTPRequest, from caller: AdminCaller, _ source: any StatusSource
+    ) async throws -> HTTPResponse? {
+        guard !caller.isOperator else { return nil }
+        let login = Self.login(of: request)
+        let refusal: HTTPRefusal
+        switch try await source.verdict(on: login, from: caller.address) {
+        case .admitted: return nil
+        case .needsLogin:
+            refusal = HTTPRefusal(
+                .unauthorized,
+                "authentication required: log in as an ACL user with \(login.privilege.rawValue)")
+        case .wrongPassword:
+            refusal = HTTPRefusal(
+                .unauthorized, "invalid username-password pair or user is disabled")
+        case .notPermitted:
+            refusal = HTTPRefusal(
+                .forbidden, "this user lacks the permission \(login.privilege.rawValue)")
+        case .usersUnknown:
+            refusal = HTTPRefusal(
+                .unavailable,
+                "this node has not loaded the cluster's current users yet. Until then, it admits only "
+                    + "security.password, and martlet run on its machine by root or the node's user"
+            )
+        }
+        guard login.password == nil else { throw refusal }
+        return Self.json(
+            AdminOutcome(error: refusal.reason, socket: caller.operatorSocket), refusal.status)
+    }
+
+    /// Reads HTTP Basic credentials (RFC 7617). Anything else counts as none, such as the token of a reverse proxy.
+    private static func login(of request: HTTPRequest) -> AdminLogin {
+        let privilege: AdminLogin.Privilege = reading.contains(request.method) ? .read : .change
+        let words = request.authorization?.split(separator: " ") ?? []
+        guard words.count == 2, words[0].lowercased() == "basic",
+            let pair = Data(base64Encoded: String(words[1])),
+            let colon = pair.firstIndex(of: UInt8(ascii: ":"))
+        else { return AdminLogin(for: privilege) }
+        return AdminLogin(
+            for: privilege, user: Array(pair[..<colon]), password: Array(pair[(colon + 1)...]))
+    }
+
     /// Has the cluster do what the body of a `POST` asks for.
     private func change<Body: Decodable>(
-        _ request: HTTPRequest, _ type: Body.Type, _ adminRequest: (Body) -> AdminRequest?,
+        _ request: HTTPRequest, _ source: any StatusSource, _ type: Body.Type,
+        _ adminRequest: (Body) -> AdminRequest?,
         expected: String
     ) async throws -> HTTPResponse {
         let body = try body(of: request, as: type)
@@ -224,7 +281,9 @@ package struct AdminRoutes: Sendable {
         return Self.json(AdminOutcome(error: error), error == nil ? .accepted : .conflict)
     }
 
-    private func observePrefixes(_ request: HTTPRequest) async throws -> HTTPResponse {
+    private func observePrefixes(_ request: HTTPRequest, _ source: any StatusSource) async throws
+        -> HTTPResponse
+    {
         let allowed = PrefixRequest.allowedSeconds
         guard let seconds = try body(of: request, as: PrefixRequest.self)?.seconds,
             allowed.contains(seconds)

@@ -17,14 +17,14 @@ package final class AdminServer: Sendable {
     /// - Parameters:
     ///   - address: A numeric one; with port 0 the system chooses.
     ///   - names: By which the node is known.
-    ///   - source: Who answers.
+    ///   - source: Returns the source that answers a request.
     ///   - purpose: Which of the two listeners it is.
     ///   - tasks: What asks the node; `nil`: Swift's usual threads.
     ///   - credentials: Those of the moment, for TLS.
     ///   - log: Told of refused requests, at most a few times a minute.
     /// - Throws: `SystemError` when it can't listen there.
     package init(
-        address: Address, names: ListenerNames, source: some StatusSource,
+        address: Address, names: ListenerNames, source: @escaping @Sendable () -> any StatusSource,
         purpose: AdminRoutes.Purpose = .admin, on tasks: TaskThread? = nil,
         credentials: @escaping @Sendable () -> NodeCredentials = { NodeCredentials() },
         log: @escaping @Sendable (String) -> Void

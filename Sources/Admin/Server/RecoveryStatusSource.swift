@@ -23,6 +23,10 @@ package struct RecoveryStatusSource: StatusSource {
         self.measureProcess = measureProcess
     }
 
+    package func verdict(on login: AdminLogin, from address: String) -> AdminAccess.Verdict {
+        AdminAccess(loading: settings, of: status.nodeID).verdict(on: login)
+    }
+
     package func report() -> StatusReport {
         let id = status.nodeID.description
         var own = StatusReport.Node(

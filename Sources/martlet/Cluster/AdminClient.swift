@@ -9,6 +9,8 @@ import Primitives
 struct AdminClient: Sendable {
     let address: Address
     var tls: TLSClient?
+    var user: String?
+    var password: String?
     var timeoutSeconds: Double = 5
 
     /// `GET path`, or `POST path` with a body.
@@ -27,14 +29,49 @@ struct AdminClient: Sendable {
         }
     }
 
+    /// A client for another node of the same cluster.
+    ///
+    /// It keeps the password only if neither address is on loopback: another machine's loopback port may belong to anybody here, and
+    /// a password that was meant for loopback must not cross the network.
+    func client(ofPeer peer: Address) -> AdminClient {
+        let isRemote = [address, peer].allSatisfy {
+            HostKind($0.host) != .loopback && $0.host != "localhost"
+        }
+        return AdminClient(
+            address: peer, tls: tls, user: user, password: isRemote ? password : nil,
+            timeoutSeconds: 2)
+    }
+
+    /// Tries without credentials, then on the node's operator socket, and last with the password. So the password is sent only to a
+    /// listener that demands it. A refused request has no effect, and can be repeated.
     private func ask(_ path: String, posting body: Data?) throws -> (status: Int, body: Data) {
-        let socket = try AdminSocket(to: address, timeoutSeconds: timeoutSeconds)
+        let first = try AdminSocket(to: address, timeoutSeconds: timeoutSeconds)
+        var answer = try send(path, posting: body, on: first, tls: tls)
+        guard [401, 503].contains(answer.status),
+            let outcome = try? JSONDecoder().decode(AdminOutcome.self, from: answer.body)
+        else { return answer }
+        if user == nil, first.isLocal, let descriptor = outcome.socket?.connect(port: address.port)
+        {
+            let local = AdminSocket(descriptor, of: first.address, timeoutSeconds: timeoutSeconds)
+            answer = try send(path, posting: body, on: local, tls: nil)
+        }
+        guard answer.status == 401, let password else { return answer }
+        let credentials = Data("\(user ?? "default"):\(password)".utf8).base64EncodedString()
+        return try send(
+            path, posting: body, on: AdminSocket(to: first.address, timeoutSeconds: timeoutSeconds),
+            tls: tls, fields: "Authorization: Basic \(credentials)\r\n")
+    }
+
+    private func send(
+        _ path: String, posting body: Data?, on socket: borrowing AdminSocket, tls: TLSClient?,
+        fields: String = ""
+    ) throws -> (status: Int, body: Data) {
         // The name only served to find the address: the listener may not know it (docs/decisions/0021).
         var head = "\(body == nil ? "GET" : "POST") \(path) HTTP/1.1\r\nHost: \(socket.address)\r\n"
         if let body {
             head += "Content-Type: application/json\r\nContent-Length: \(body.count)\r\n"
         }
-        head += "Connection: close\r\n\r\n"
+        head += fields + "Connection: close\r\n\r\n"
         let session = tls.map { TLSSession(connecting: $0, to: address.host) }
         let answer = Data(
             try socket.exchange(Array(head.utf8) + (body ?? Data()), through: session))
@@ -155,6 +192,16 @@ struct AdminClient: Sendable {
 
     private func failure(_ path: String, _ status: Int, _ body: Data) -> CommandFailure {
         let outcome = try? JSONDecoder().decode(AdminOutcome.self, from: body)
+        if status == 401, password == nil {
+            return CommandFailure(
+                .usage,
+                "\(address) needs a password: supply it with --password-file or REDISCLI_AUTH, or run this "
+                    + "on the node's machine as root or the node's user")
+        }
+        // Waiting doesn't help against a refused login. Without credentials, 403 is about TLS or the host name.
+        if status == 401 || status == 403 && password != nil, let reason = outcome?.error {
+            return CommandFailure(.usage, "\(address): \(reason)")
+        }
         return CommandFailure(
             .unavailable, outcome?.error ?? "\(address) answered \(path) with status \(status)")
     }

@@ -47,18 +47,46 @@ struct AdminSocket: ~Copyable {
         throw CommandFailure(.unavailable, "\(address) can't be reached: \(reason)")
     }
 
+    /// Takes over a connection to the operator socket of the listener at `address`.
+    init(_ descriptor: Int32, of address: Address, timeoutSeconds: Double) {
+        Self.limitWaits(on: descriptor, to: timeoutSeconds)
+        name = "\(address)"
+        self.address = address
+        self.descriptor = descriptor
+    }
+
     deinit { close(descriptor) }
+
+    /// Whether the listener is on this machine. A connection to one of its own addresses also originates there.
+    var isLocal: Bool {
+        if [.loopback, .wildcard].contains(HostKind(address.host)) { return true }
+        var storage = sockaddr_storage()
+        var byteCount = socklen_t(MemoryLayout<sockaddr_storage>.size)
+        return unsafe withUnsafeMutablePointer(to: &storage) { pointer in
+            unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { own in
+                guard unsafe getsockname(descriptor, own, &byteCount) == 0 else { return false }
+                var place = unsafe addrinfo()
+                unsafe place.ai_addr = own
+                unsafe place.ai_addrlen = byteCount
+                return unsafe Self.text(of: place) == address.host
+            }
+        }
+    }
+
+    private static func limitWaits(on descriptor: Int32, to timeoutSeconds: Double) {
+        var limit = timeval(
+            tv_sec: Int(timeoutSeconds), tv_usec: Int(timeoutSeconds * 1e6) % 1_000_000)
+        let byteCount = socklen_t(MemoryLayout<timeval>.size)
+        unsafe setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, byteCount)
+        unsafe setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, byteCount)
+    }
 
     /// `nil` when the system refuses, and `errno` says why.
     private static func connect(to place: addrinfo, _ timeoutSeconds: Double) -> Int32? {
         let descriptor = unsafe socket(
             place.ai_family, place.ai_socktype | Int32(SOCK_CLOEXEC.rawValue), place.ai_protocol)
         guard descriptor >= 0 else { return nil }
-        var limit = timeval(
-            tv_sec: Int(timeoutSeconds), tv_usec: Int(timeoutSeconds * 1e6) % 1_000_000)
-        let byteCount = socklen_t(MemoryLayout<timeval>.size)
-        unsafe setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, byteCount)
-        unsafe setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, byteCount)
+        limitWaits(on: descriptor, to: timeoutSeconds)
         guard unsafe Glibc.connect(descriptor, place.ai_addr, place.ai_addrlen) == 0 else {
             // What a connection that takes too long is called here.
             let reason = errno == EINPROGRESS ? ETIMEDOUT : errno

@@ -133,7 +133,7 @@ struct Departure {
             let own = report.nodes.first { $0.id == node }?.admin
             let others = report.nodes.filter { $0.isAlive && $0.admin != own }
             for address in others.compactMap({ Address($0.admin) }) where report.node == node {
-                let other = AdminClient(address: address, tls: client.tls, timeoutSeconds: 2)
+                let other = client.client(ofPeer: address)
                 guard let next = try? waitFor({ try await other.report() }),
                     next.cluster.id == clusterID
                 else { continue }

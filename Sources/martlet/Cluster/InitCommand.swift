@@ -38,7 +38,7 @@ struct ClusterInitCommand: ParsableCommand {
                 }
                 try waitFor { try await client.requestBootstrap() }
                 isRequested = true
-            } catch let failure as CommandFailure {
+            } catch let failure as CommandFailure where failure.status != .usage {
                 reason = failure.text
                 if reason != shown { Console.print("waiting: \(reason)") }
                 shown = reason

@@ -107,7 +107,7 @@ struct ClusterJoinCommand: ParsableCommand {
                 guard let waiting = try step() else { return }
                 reason = waiting
                 deadline = .now + .seconds(timeout)
-            } catch let failure as CommandFailure {
+            } catch let failure as CommandFailure where failure.status != .usage {
                 reason = failure.text
                 // The first request only sends the question.
                 guard ContinuousClock.now < deadline + Self.settlingTime else {

@@ -118,11 +118,11 @@ struct ProxyCommand: ParsableCommand {
         guard let address = settings.metricsListen else { return nil }
         do {
             let tasks = try TaskThread()
+            let source = ProxyStatusSource(
+                runtime: runtime, name: settings.nodeName, credentials: credentials, tasks: tasks)
             return try AdminServer(
                 address: address, names: ListenerNames([]),
-                source: ProxyStatusSource(
-                    runtime: runtime, name: settings.nodeName, credentials: credentials,
-                    tasks: tasks),
+                source: { source },
                 purpose: .metrics, on: tasks, credentials: { credentials.current },
                 log: { log(.warning, $0) })
         } catch {

@@ -34,6 +34,9 @@ struct ProxyStatusSource: StatusSource {
             certificateEnd: credentials.current.context?.expiry)
     }
 
+    func verdict(on login: AdminLogin, from address: String) throws -> AdminAccess.Verdict {
+        throw noAdminAPI
+    }
     func report() throws -> StatusReport { throw noAdminAPI }
     func history() throws -> HistoryReport { throw noAdminAPI }
     func request(_ request: AdminRequest) throws -> String? { throw noAdminAPI }

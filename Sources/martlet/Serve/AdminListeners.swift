@@ -1,6 +1,5 @@
 import Admin
 import CommandLineSupport
-import ControlPlane
 import EventLoop
 import Primitives
 import Settings
@@ -61,7 +60,7 @@ final class AdminListeners {
         ])
         do {
             servers[purpose] = try AdminServer(
-                address: address, names: names, source: source,
+                address: address, names: names, source: { source.current },
                 purpose: isRestricted ? .metrics : purpose, on: tasks(),
                 credentials: { [credentials] in credentials.current }, log: log)
         } catch {
@@ -73,7 +72,7 @@ final class AdminListeners {
 }
 
 /// Sendable: `source` is only accessed under the lock.
-private final class ReplaceableSource: StatusSource, @unchecked Sendable {
+private final class ReplaceableSource: @unchecked Sendable {
     private let lock = Lock()
     private var source: any StatusSource
 
@@ -81,17 +80,5 @@ private final class ReplaceableSource: StatusSource, @unchecked Sendable {
 
     func replace(with next: any StatusSource) { lock.withLock { source = next } }
 
-    func report() async throws -> StatusReport { try await current.report() }
-    func history() async throws -> HistoryReport { try await current.history() }
-    func metrics() async throws -> String { try await current.metrics() }
-    func request(_ request: AdminRequest) async throws -> String? {
-        try await current.request(request)
-    }
-    func observePrefixes(seconds: Int) async throws -> String? {
-        try await current.observePrefixes(seconds: seconds)
-    }
-    var prefixes: PrefixProgress { current.prefixes }
-    func inventory() throws -> InventoryReport { try current.inventory() }
-
-    private var current: any StatusSource { lock.withLock { source } }
+    var current: any StatusSource { lock.withLock { source } }
 }

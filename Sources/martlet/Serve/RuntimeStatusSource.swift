@@ -26,6 +26,10 @@ struct RuntimeStatusSource: StatusSource {
 
     struct NoAnswer: Error {}
 
+    func verdict(on login: AdminLogin, from address: String) async throws -> AdminAccess.Verdict {
+        try await answer { reply in runtime.check(login, from: address, reply) }
+    }
+
     func report() async throws -> StatusReport {
         let status = try await answer { reply in runtime.status { reply($0) } }
         var report = StatusReport(status)
@@ -53,6 +57,12 @@ struct RuntimeStatusSource: StatusSource {
         let found = problems.note(report.problems ?? [])
         report.problems = found.isEmpty ? nil : found
         return report
+    }
+
+    func readiness() async throws -> Readiness {
+        let status = try await answer { reply in runtime.status { reply($0) } }
+        return Readiness(
+            missing: StatusReport(status).missing, warnings: status.warnings.map(\.publicText))
     }
 
     /// For how long a node may look for the others.

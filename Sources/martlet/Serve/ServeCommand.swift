@@ -37,7 +37,7 @@ struct ServeCommand: ParsableCommand {
     @Flag(help: "Validate the configuration and exit.")
     var check = false
 
-    @Flag(help: "Allow non-loopback client ports without a password.")
+    @Flag(help: "Allow non-loopback client and admin ports without a password.")
     var insecure = false
 
     @Flag(help: "Bootstrap a single-node cluster only if cluster.standalone is set.")

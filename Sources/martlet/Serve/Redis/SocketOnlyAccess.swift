@@ -8,7 +8,7 @@ struct SocketOnlyAccess: Sendable {
     let closesClusterPort: Bool
     /// Whether the cluster port may serve clients only while every user needs a password.
     let guardsClusterPort: Bool
-    /// Whether the admin port, which has no authentication, serves only the paths of the metrics port.
+    /// Whether the admin port serves only the paths of the metrics port.
     let restrictsAdminPort: Bool
     /// What is withheld, and what other local users can still reach.
     private(set) var notes: [String] = []
@@ -43,6 +43,8 @@ struct SocketOnlyAccess: Sendable {
             notes.append(
                 "port 0: the admin port serves only /livez, /readyz and /metrics. For the console and 'martlet cluster', set --listen.admin"
             )
+        } else if needsPassword {
+            notes.append("port 0: the admin port stays open, and needs a password")
         } else {
             warnings.append(
                 "port 0: the admin port stays open, and shows key names to every local user")
