@@ -98,7 +98,7 @@ final class DataDirectory: Sendable {
         } catch {
             throw .directoryUnusable(path: path, error)
         }
-        if let reason { throw .identity(path: path, reason) }
+        if let reason { throw .abandoned(path: path, reason) }
         return peers
     }
 

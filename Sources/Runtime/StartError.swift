@@ -21,6 +21,8 @@ package enum StartError: Error, Equatable, Sendable {
     case corrupt(path: String, String)
     /// The directory belongs to something else than the configuration says.
     case identity(path: String, String)
+    /// A forced recovery has abandoned the node.
+    case abandoned(path: String, String)
     /// The process may not have the file descriptors that a node needs for itself.
     case tooFewDescriptors(count: Int, needed: Int)
     /// The system refuses a thread, a timer or the like.
@@ -57,6 +59,8 @@ extension StartError: CustomStringConvertible {
             "the data directory \(path) is corrupt: \(text)"
         case .identity(let path, let text):
             "the data directory \(path) doesn't match the configuration: \(text)"
+        case .abandoned(let path, let text):
+            "the data directory \(path) can't be used: \(text)"
         case .tooFewDescriptors(let count, let needed):
             "the file descriptor limit is \(count), and a node needs at least \(needed): raise it (ulimit "
                 + "-n, or LimitNOFILE= in systemd)"

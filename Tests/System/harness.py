@@ -251,11 +251,9 @@ class LocalCluster:
         if (self.path / "local.json").exists():
             return self.local("start")
         last = None
-        version = subprocess.run([MARTLET, "--version"], capture_output=True, text=True).stdout
-        bootstrap = ["--set", "cluster.bootstrap=auto"] if "0.6." in version else []
         for _ in range(3):
             done = self.local(
-                "start", "--nodes", self.count, "--base-port", free_base_port(), *bootstrap, *self.settings,
+                "start", "--nodes", self.count, "--base-port", free_base_port(), *self.settings,
                 check=False)
             if done.returncode == 0:
                 self.nodes = json.loads(done.stdout)["nodes"]

@@ -32,6 +32,7 @@ def test_every_node_names_the_periodic_databases(nodes):
         client = client_of(nodes, number)
         harness.wait_until(lambda client=client: client.info("persistence")["martlet_periodic_databases"] == "sharded 1 2", 5, "INFO")
     assert "periodic databases (acknowledged before the fsync): sharded, 1, 2" in status(nodes)
+    assert "fsync): sharded, 1, 2" in (nodes.path / "node-1/node.log").read_text()
     client_of(nodes, 1).config_set(PARAMETER, "")
     assert client_of(nodes, 1).info("persistence")["martlet_periodic_databases"] == ""
     assert "periodicDatabases" not in json.loads(status(nodes, "--json"))["cluster"]
@@ -57,6 +58,8 @@ def test_periodic_nodes_refuse_a_sync_database_and_warn_of_an_earlier_one():
         (alone.path / "local.json").write_text(json.dumps(state | {"flags": ["--durability=periodic"]}))
         alone.start()
         assert "database 1 is not sync" in status(alone)
+        for text in status(alone), (alone.path / "node-1/node.log").read_text():
+            assert "periodic databases (acknowledged before the fsync): all" in text
         with pytest.raises(redis.ResponseError, match="no database can be sync"):
             client_of(alone, 1).config_set(PARAMETER, "2:sync")
 

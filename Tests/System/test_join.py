@@ -127,6 +127,19 @@ def test_a_node_that_returns_empty_at_once_replaces_its_former_identity(nodes):
     assert [node["id"] for node in report["nodes"] if node["peer"] == third.peer] == [report["node"]], report["nodes"]
 
 
+def test_join_warns_of_mixed_durability(nodes):
+    first, second, _ = nodes
+    first.start(RECIPE, "--appendfsync=always")
+    second.start(RECIPE)
+    first.cluster("init")
+    done = subprocess.run([MARTLET, "cluster", "join", first.peer, f"--connect=127.0.0.1:{second.admin_port}"],
+                          capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0 and 'warning: durability is "periodic" on' in done.stderr, done
+    assert "periodic databases (acknowledged before the fsync): all" in first.cluster("status")
+    second.start(RECIPE, "--appendfsync=always")
+    wait_until(lambda: "periodic" not in first.cluster("status"), 10, "the warning ends")
+
+
 def test_mistakes_are_named_and_change_nothing(nodes):
     first, second, third = nodes
     start_alone(first)

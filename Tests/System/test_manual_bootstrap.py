@@ -1,9 +1,10 @@
 """`martlet cluster init`, and the empty nodes that wait for it."""
+import shutil
 import subprocess
 
 import pytest
 
-from harness import MARTLET, wait_until
+from harness import MARTLET, admin, cluster, wait_until
 from test_founding import SECRET, Server, seed_flags, servers
 
 MANUAL = "--cluster.bootstrap=manual"
@@ -17,12 +18,12 @@ def init(node: Server, *options: str) -> subprocess.CompletedProcess[str]:
 def test_one_init_bootstraps_all_seeds() -> None:
     with servers() as nodes:
         first, second, third = nodes
-        first.start(MANUAL, *seed_flags(nodes))
+        first.start(*seed_flags(nodes))
         first.wait_unready("no answer from")
         early = init(first, "--timeout=0")
         assert early.returncode == 69 and third.peer in early.stderr
         for node in (second, third):
-            node.start(MANUAL, *seed_flags(nodes))
+            node.start(*seed_flags(nodes))
         for node in nodes:
             node.wait_unready("martlet cluster init")
         assert "bootstrapped cluster" in init(second).stdout
@@ -34,8 +35,25 @@ def test_one_init_bootstraps_all_seeds() -> None:
 
         # Joining needs no init.
         first.empty()
-        first.start(MANUAL, *seed_flags(nodes))
+        first.start(*seed_flags(nodes))
         first.wait_unready("martlet cluster replace")
+
+        for node in nodes:
+            node.process.kill()
+            node.empty()
+        for node in nodes:
+            node.start(*seed_flags(nodes))
+        for node in nodes:
+            node.wait_unready("martlet cluster init")
+        assert first.run("SET", "key", "2").startswith(b"-LOADING ")
+
+
+def test_a_local_cluster_bootstraps_only_once() -> None:
+    with cluster(1, settled=False) as local:
+        local.kill(1)
+        shutil.rmtree(local.path / "node-1/data")
+        local.restart(1)
+        wait_until(lambda: b"martlet cluster init" in admin(local.nodes[0], "/readyz")[1], 30, "the node waits")
 
 
 @pytest.mark.parametrize("is_own_seed", [False, True])

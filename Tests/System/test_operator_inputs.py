@@ -118,6 +118,24 @@ def test_check_warns_of_unintended_secrets_without_printing_them(key: str) -> No
         assert warnings_of_check(f"--{key}={value}") == warnings_of_check(f"--{key}=file:secret") == ""
 
 
+@pytest.mark.parametrize("key", ["cluster.secret", "security.password", "proxy.secret"])
+def test_only_a_new_cluster_refuses_a_path_as_a_secret(serve: Serve, key: str) -> None:
+    mistake = f"--{key}=/run/secrets/missing"
+    refused = serve(mistake)
+    assert refused.process.wait(30) == 78 and "A new cluster refuses it" in refused.log.read_text()
+    waiting = serve(mistake, "--cluster.bootstrap=manual", base=refused.base)
+    wait_until(lambda: waiting.get("/livez")[0] == 200, 15, waiting.log.read_text)
+    assert "A new cluster refuses it" in martlet("cluster", "init", "--timeout=1", f"--connect=127.0.0.1:{waiting.base + 80}").stderr
+    harness.end_process(waiting.process)
+    harness.end_process(serve(base=refused.base).ready().process)
+    serve(mistake, base=refused.base).ready()
+
+
+def test_a_short_password_may_also_name_a_file(serve: Serve) -> None:
+    Path("redis").mkdir()
+    serve("--security.password=redis").ready()
+
+
 def test_file_variables_and_keys_point_to_the_file_prefix() -> None:
     assert "MARTLET_SECURITY_PASSWORD=file:PATH" in martlet("serve", "--check", MARTLET_SECURITY_PASSWORD_FILE="p").stderr
     assert 'cluster.secret="file:PATH"' in martlet("serve", "--check", "--cluster.secret-file=p").stderr

@@ -3,12 +3,13 @@ import ArgumentParser
 import CommandLineSupport
 import Glibc
 
-/// `martlet cluster init`: bootstraps nodes that have `cluster.bootstrap = "manual"`.
+/// `martlet cluster init`: bootstraps a new cluster from empty nodes.
 struct ClusterInitCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Bootstrap a new cluster.",
         discussion: """
-            With cluster.bootstrap = "manual", empty nodes wait for this command. Run it once, against any \
+            Empty seeds wait for this command, as does any node with cluster.bootstrap = "manual". \
+            Run it once, against any \
             seed. It waits for all seeds, and changes nothing on a node that already has a cluster. Never run \
             it from a startup script: nodes that have lost their data would bootstrap an empty cluster.
 

@@ -12,7 +12,8 @@ struct ClusterJoinCommand: ParsableCommand {
         commandName: "join",
         abstract: "Add this node to a cluster, and wait until the data has three replicas.",
         discussion: """
-            Run it on a new, empty node. All nodes need the same cluster.secret, and cluster.bootstrap = "manual". \
+            Run it on a new, empty node. All nodes need the same cluster.secret, and those without seeds \
+            cluster.bootstrap = "manual". \
             On the second node, the command returns once that has joined: replicas are added only with the third. \
             A node that has lost its data replaces its former identity. Replication continues if the command is \
             interrupted, and you can run it again.
@@ -89,9 +90,10 @@ struct ClusterJoinCommand: ParsableCommand {
         return nil
     }
 
-    /// A wrong password or secret on this node shows in the status.
+    /// A wrong password, secret or durability on this node shows in the status.
     private func warn(of report: StatusReport) {
-        let codes: [String?] = [ProblemCode.passwordMismatch, .secretMismatch].map(\.rawValue)
+        let codes: [String?] = [ProblemCode.passwordMismatch, .secretMismatch, .mixedDurability]
+            .map(\.rawValue)
         for problem in report.problems ?? [] where codes.contains(problem.code) {
             Console.error("martlet: warning: \(problem.what.escapedForTerminal)")
         }

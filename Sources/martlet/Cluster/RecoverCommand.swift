@@ -89,7 +89,8 @@ struct ClusterRecoverCommand: ParsableCommand {
             If you continue without them:
             - Leaderless shards recover from the surviving replicas. Acknowledged writes held only by the
               nodes above are lost.
-            - Never restart these nodes with their old data directories.
+            - These nodes can never rejoin with their data. They stop when they reach a survivor; until then,
+              a majority of them can still accept writes.
             """ + (report.withoutReplicaText.map { "\n\n" + $0 } ?? "")
     }
 

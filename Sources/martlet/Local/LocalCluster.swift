@@ -125,6 +125,8 @@ struct LocalCluster {
         }
         try waitUntilReady(
             state.nodes.filter { $0.isRemoved != true }.map(\.number), path: "/readyz")
+        state.isNew = nil
+        try save()
     }
 
     /// Starts further nodes, and waits until they have joined the cluster. While another node is lost they aren't ready:
@@ -249,6 +251,9 @@ struct LocalCluster {
         }
         electionMilliseconds = max(electionMilliseconds, settings.electionMilliseconds)
         var flags = state.flags
+        if state.isNew == true, settings.literals["cluster.bootstrap"] == nil {
+            flags.append("--cluster.bootstrap=auto")
+        }
         // Not in node.toml, which older releases must still be able to read.
         if settings.sentinelListen == nil, let port = state.sentinelPort(number) {
             flags.append("--listen.sentinel=127.0.0.1:\(port)")

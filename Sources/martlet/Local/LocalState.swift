@@ -32,11 +32,14 @@ struct LocalState: Codable, Equatable, Sendable {
     /// Absent in clusters created by older releases, which keep their ports.
     var hasSentinel: Bool?
     var hasReplicaPorts: Bool?
+    /// Set until the cluster is ready for the first time. Only until then may its nodes bootstrap.
+    var isNew: Bool?
 
     init(basePort: Int, nodeCount: Int, flags: [String]) {
         self.basePort = basePort
         self.flags = flags
         nodes = (1...nodeCount).map { Node(number: $0) }
+        isNew = true
         hasSentinel =
             basePort + Self.sentinelPortOffset + Self.maximumNodeCount <= 65536
             && !flags.contains { $0.hasPrefix("--listen.sentinel=") }

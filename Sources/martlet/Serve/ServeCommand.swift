@@ -67,6 +67,13 @@ struct ServeCommand: ParsableCommand {
             .contains { $0.map(CredentialWatch.isStream) == true }
         let bootstrapsAlone = !service || loaded.cluster.isStandalone
         let redisData = try RedisData(configuration, bootstrapsAlone: bootstrapsAlone)
+        let mayBootstrap =
+            !loaded.cluster.isBootstrapManual && (bootstrapsAlone || !loaded.cluster.seeds.isEmpty)
+        if !check, mayBootstrap, let objection = loaded.bootstrapObjection,
+            RedisData.isNewNode(in: loaded.dataDirectory)
+        {
+            throw CommandFailure(.settings, objection)
+        }
         guard !check else {
             let credentials = try watchCredentials(of: loaded, log: { _, _ in })
             if let text = credentials.invalidity { throw CommandFailure(.settings, text) }
@@ -152,6 +159,11 @@ private struct NodeServer {
         logger.info(
             "martlet \(Program.versionAndCommit) starting in \(settings.dataDirectory), pid \(getpid())"
         )
+        if settings.durability == .periodic {
+            logger.info(
+                "periodic databases (acknowledged before the fsync): all, by durability = \"periodic\" (Redis: appendfsync)"
+            )
+        }
         for warning in credentials.current.warnings { log(.warning, warning) }
         for line in redis.summary + access.notes { log(.info, line) }
         for warning in redis.warnings + access.warnings { log(.warning, warning) }
@@ -186,6 +198,7 @@ private struct NodeServer {
             }
             configuration.bootstrapsAlone = bootstrapsAlone
             configuration.mayHaveLostData = mayHaveLostData
+            configuration.bootstrapObjection = settings.bootstrapObjection
             runtime = try NodeRuntime.start(configuration) { publish($0, to: admin, &progressLog) }
         } catch {
             throw failure(ProcessStatus(error), error.description)
@@ -345,7 +358,7 @@ extension ProcessStatus {
             switch error {
             case .directoryInUse, .directoryUnusable: .directory
             case .portTaken, .listenerRefused, .socketRefused, .noSuchPort: .unavailable
-            case .newerFormat, .corrupt, .identity: .badData
+            case .newerFormat, .corrupt, .identity, .abandoned: .badData
             case .tooFewDescriptors, .system: .internalError
             }
     }

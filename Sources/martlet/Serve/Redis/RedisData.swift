@@ -257,7 +257,7 @@ struct RedisData {
     }
 
     /// A node that has only waited for its cluster is still new.
-    private static func isNewNode(in directory: String) -> Bool {
+    static func isNewNode(in directory: String) -> Bool {
         let path = directory + "/identity"
         guard hasContents(path) else { return true }
         return (try? NodeIdentity(decoding: FileSystem.read(path), clusterName: nil))?.phase
