@@ -27,7 +27,7 @@ struct ServeTests {
                 "--limits.max-write-size=3000", "--limits.client-output-pause=20000",
                 "--limits.entry-cache=2mb", "--raft.heartbeat=100ms",
                 "--raft.election-timeout=1s", "--journal.segment-size=4mb",
-                "--journal.snapshot-after=8mb",
+                "--journal.snapshot-after=8mb", "--raft.reads=lease",
             ])
         let node = NodeConfiguration(loaded) { _, _ in }
         let loop = LoopSettings(nodeID: NodeID(1), node.settings, loopCount: 3)

@@ -4,6 +4,7 @@ import Dispatch
 import EventLoop
 import FoundationEssentials
 import Primitives
+import Settings
 
 /// Asks a node's admin listener.
 struct AdminClient: Sendable {

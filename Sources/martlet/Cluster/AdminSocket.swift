@@ -2,6 +2,7 @@ import CommandLineSupport
 import EventLoop
 import Glibc
 import Primitives
+import Settings
 
 /// A connection to an admin listener, for one request.
 ///
