@@ -1,5 +1,6 @@
 """Selects the checks of one CI run: the fixed ones, the changed ones and a slice of the rest, within a limit of CPU time."""
 import dataclasses
+import math
 import pathlib
 import random
 import subprocess
@@ -56,11 +57,19 @@ def slices(catalog: Catalog, costs: Mapping[str, float], count: int = SLICE_COUN
     """Divides the other checks into slices of about equal cost.
 
     Exclusive checks are dealt first, so that no slice gets many: they take the most wall time."""
+    always = set(catalog.jobs(fixed(catalog), costs))
+
+    def cost(checks: Sequence[Check]) -> float:
+        """With the prerequisites that only some slices have, such as the Debian image."""
+        jobs = {job for check in checks for job in (check.job, *check.job.needs)} - always
+        # Unlike sum, fsum doesn't depend on the order of the set.
+        return math.fsum(costs.get(job.name, 0) for job in jobs)
+
     result: list[list[Check]] = [[] for _ in range(count)]
     rotating = [check for check in catalog.checks if check.tier is Tier.EXTENDED and not check.is_gate]
-    rotating.sort(key=lambda check: (check.job.mode is not Mode.EXCLUSIVE, -costs.get(check.job.name, 0), check.job.name))
+    rotating.sort(key=lambda check: (check.job.mode is not Mode.EXCLUSIVE, -cost([check]), check.job.name))
     for check in rotating:
-        min(result, key=lambda checks: sum(costs.get(each.job.name, 0) for each in checks)).append(check)
+        min(result, key=cost).append(check)
     return result
 
 
