@@ -22,8 +22,11 @@ def test_console_links_follow_the_tls_mode_of_the_other_node(single):
 
 
 def test_console_follows_the_start(single):
-    with held_start(single, "local", "start", "--dir", single.path) as (_, hold), sync_playwright() as playwright:
-        page = playwright.chromium.launch(executable_path=shutil.which("chromium")).new_page()
+    # Until a node has loaded its users, only this password admits a browser.
+    password = "0123456789abcdef"
+    command = ("serve", "--config", single.path / "node-1/node.toml", f"--security.password={password}")
+    with held_start(single, *command) as (_, hold), sync_playwright() as playwright:
+        page = playwright.chromium.launch(executable_path=shutil.which("chromium")).new_page(http_credentials={"username": "default", "password": password})
         page.goto(f"http://127.0.0.1:{single.nodes[0]['admin_port']}/")
         wait_until(lambda: "reading the WAL" in page.inner_text("#problems"), 10, "the console shows the phase")
         assert page.inner_text("#health") == "This node is starting" and not page.is_visible("#main")
