@@ -32,6 +32,8 @@ struct Progress: Sendable {
     var probeRound: UInt64?
     /// ``match`` at the heartbeat answered last: appends may be lost if it has not moved since.
     var matchAtHeartbeat = LogIndex.zero
+    /// The response at which that was noted.
+    var checked = (round: UInt64(0), at: Instant.zero)
     /// Whether its last heartbeat response confirmed less than it has acknowledged.
     var hasRestarted = false
     /// When to ask for a snapshot once more, in the snapshot state.

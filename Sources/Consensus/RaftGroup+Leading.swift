@@ -208,7 +208,12 @@ extension RaftGroup {
             confirmRounds(now: now, into: &effects)
         }
         // Rounds for reads follow each other so closely that any append in flight would look lost.
-        guard round <= reads.latestToAll else { return }
+        let checked = followers[position].checked
+        guard
+            reads.latestToNearest <= checked.round
+                || now.boot.milliseconds(since: checked.at) >= settings.heartbeatMilliseconds
+        else { return }
+        followers[position].checked = (round, now.boot)
         let isStuck = followers[position].match == followers[position].matchAtHeartbeat
         followers[position].matchAtHeartbeat = followers[position].match
         switch followers[position].state {

@@ -14,8 +14,9 @@ struct ReadRounds: Sendable {
 
     /// The number of the last round sent; it never goes back, in any term.
     private(set) var latest: UInt64 = 0
-    /// The last of them that went to all followers.
-    private(set) var latestToAll: UInt64 = 0
+    /// The last of them that went to all followers, and the last that didn't.
+    private var latestToAll: UInt64 = 0
+    private(set) var latestToNearest: UInt64 = 0
     private var latestAtTick: UInt64 = 0
     private(set) var confirmed: UInt64 = 0
     /// When the newest confirmed round was sent.
@@ -48,7 +49,7 @@ struct ReadRounds: Sendable {
         round: UInt64, promiseMilliseconds: UInt16
     ) {
         latest += 1
-        if toAll { latestToAll = latest }
+        if toAll { latestToAll = latest } else { latestToNearest = latest }
         if isNextAwaited {
             awaited.append(latest)
             isNextAwaited = false

@@ -24,10 +24,6 @@ package struct LoopSettings: Sendable {
     package var initialMemberCount: Int
     /// The client address of a proxy, which is not in the metadata; `nil` on a node.
     package var proxyListener: Address?
-    /// Whether the shards' leaders may have `raft.reads = "quorum"`. A node judges by its own setting, and a proxy can't tell.
-    package var expectsLeadersWithoutLeases: Bool {
-        raft.leaseMilliseconds == 0 || proxyListener != nil
-    }
     /// Empty on a node.
     package var lossyChannels = LossyChannels([])
     /// `nil` if the node has never had a peer.

@@ -213,9 +213,8 @@ package struct Feeds {
             self[group].awaitedNumber > self[group].position
             && services.cluster.metadata.featureVersion >= FeatureVersion.announcedChanges
         let number = isWaiting ? self[group].awaitedNumber : 0
-        let isUrgent = isWaiting && services.settings.expectsLeadersWithoutLeases
         let isDue = now.milliseconds(since: self[group].announcedAt) >= FeedTimes.beat
-        if isUrgent {
+        if isWaiting {
             guard isDue || number > self[group].announcedNumber else { return }
             self[group].announcedNumber = number
         } else {
@@ -230,7 +229,7 @@ package struct Feeds {
             } else if services.outbox.bulkLinks[member.node] == nil {
                 continue
             }
-            guard isUrgent || target != self[group].target else { continue }
+            guard isWaiting || target != self[group].target else { continue }
             lastChunks.append((target, FeedChunk(presenceIn: group, waitingChange: number)))
             hasUnsent = true
         }

@@ -102,7 +102,8 @@ extension Replicas {
             hasLease: local.audience.term == shards[shard].raft.term && shards[shard].isLeader
                 && shards[shard].raft.hasLease(now: now),
             mayClockStop: shards[shard].raft.settings.leaseMilliseconds == 0
-                && shards[shard].featureVersion >= FeatureVersion.announcedChanges, now: now.boot,
+                && shards[shard].featureVersion >= FeatureVersion.promptAnnouncements,
+            now: now.boot,
             rulesVersion: machine?.spreadRules.version ?? .max, machine: machine
         ) { key in
             // The entries of a sharded stream are in other shards.

@@ -123,4 +123,6 @@ extension Replicas {
 extension FeatureVersion {
     /// Forwarded requests carry the term of their node's replica.
     package static var readVotes: UInt16 { 17 }
+    /// Every node announces a waiting subscription change at once, whatever its `raft.reads` is.
+    package static var promptAnnouncements: UInt16 { 17 }
 }

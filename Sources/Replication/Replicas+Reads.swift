@@ -75,7 +75,33 @@ extension Replicas {
             return .wait(.window(group))
         }
         return readAfterEntry(
-            request.bytes, at: location, on: shard, for: requester, using: &services)
+            request.bytes, at: location, on: shard, for: requester, isCurrent: true,
+            using: &services)
+    }
+
+    /// The same for a read that includes replies of other shards. Those may be newer than its ticket's round, so without a lease it
+    /// follows the next entry.
+    @inline(never)
+    package mutating func read(
+        behindReplies request: borrowing Request, _ row: Int, at location: KeyLocation,
+        on shard: ShardIndex,
+        for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        let (view, session) = (shards[shard].view, requester.session)
+        if now.boot < view.readableUntil {
+            return read(
+                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+        }
+        if view.isPaused { return nil }
+        if view.hasLongRequest, mustWaitForLongRequest(session, isLong: false, on: shard) {
+            return .wait(.longRequest(shards[shard].group))
+        }
+        if services.connections[session].roundReadCount > 0 {
+            return .wait(.round(shards[shard].group))
+        }
+        return readAfterEntry(
+            request.bytes, at: location, on: shard, for: requester, isCurrent: false,
+            using: &services)
     }
 
     /// Runs a read while large replies must wait. Only running it reveals its size.
@@ -143,7 +169,7 @@ extension Replicas {
     @inline(never)
     package mutating func readAfterEntry(
         _ request: Span<UInt8>, at location: KeyLocation, on shard: ShardIndex,
-        for requester: Requester, using services: inout LoopServices
+        for requester: Requester, isCurrent: Bool, using services: inout LoopServices
     ) -> Disposition {
         if shards[shard].view.lacksRoom, !wal.hasRoomForEntries {
             return refuseForRoom(requester, using: &services)
@@ -155,7 +181,7 @@ extension Replicas {
         }
         services.statistics.tickReads += 1
         readAfterWrite(
-            request, at: location, on: shard, for: requester, isCurrent: true,
+            request, at: location, on: shard, for: requester, isCurrent: isCurrent,
             using: &services)
         return .accepted
     }

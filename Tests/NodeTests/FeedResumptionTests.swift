@@ -6,6 +6,7 @@ import Testing
 import Topology
 
 @testable import Node
+@testable import Replication
 @testable import ShardState
 
 /// Node 0 leads at first. Group 1 has database 0 and all ordinary channels, and group 2 has database 9. Subscribers are on node 3,
@@ -175,11 +176,11 @@ import Topology
     @Test(
         "without leases, a waiting subscription takes effect at its announcement, or its client is disconnected",
         arguments: [true, false],
-        [FeatureVersion.announcedChanges, FeatureVersion.announcedChanges - 1])
+        [FeatureVersion.promptAnnouncements, FeatureVersion.promptAnnouncements - 1])
     func waitingWithoutLeases(isAnnounced: Bool, featureVersion: UInt16) throws {
         let test = try Self(hasLeases: false, featureVersion: featureVersion)
         let (output, isClosed) = test.subscribeDuringFailover(reachesSuccessor: isAnnounced)
-        if isAnnounced || featureVersion < FeatureVersion.announcedChanges {
+        if isAnnounced || featureVersion < FeatureVersion.promptAnnouncements {
             expect(output, equals: "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n" + messages("after"))
             expect(!isClosed)
         } else {

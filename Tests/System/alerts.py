@@ -22,7 +22,7 @@ class Rise(NamedTuple):
 WELL, WRONG, AFTER = 30, 120, 180
 
 BUCKETS = "martlet_disk_sync_duration_seconds_bucket"
-QUEUE = '{database="0"}'
+QUEUE = '{database="0", queue="celery"}'
 CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletServerDown": {'up{job="martlet", instance="a"}': Value(1, 0)},
     "MartletNotReady": {"martlet_ready": Value(1, 0)},

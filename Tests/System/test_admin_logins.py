@@ -176,7 +176,7 @@ def test_declared_users_protect_a_node_before_they_are_applied():
         assert rights(port) == (401, 401)
 
 
-def test_the_probes_and_metrics_name_no_key():
+def test_the_probes_name_no_key():
     with serve(f"--security.password={PASSWORD}", "--limits.max-memory=8mb") as (port, plain), logged_in(plain) as client:
         def is_named() -> bool:
             for _ in range(20):
@@ -184,8 +184,8 @@ def test_the_probes_and_metrics_name_no_key():
             return b"queue 'mail:ann'" in ask(port, "/topology", DEFAULT)[1]
 
         wait_until(is_named, 30, "the status names the queue")
-        pages = b"".join(ask(port, path)[1] for path in OPEN_PATHS)
-        assert b"\nmartlet_backlog_length{" in pages and b"see martlet cluster status" in pages
+        pages = b"".join(ask(port, path)[1] for path in OPEN_PATHS - {"/metrics"})
+        assert b"see martlet cluster status" in pages
         assert b"mail:ann" not in pages
 
 

@@ -225,7 +225,7 @@ def test_a_full_queue_is_named():
                    ["queue:mail", "3", str(length)])
             assert client.info("martlet_memory_reserve") > 0
             page = harness.admin(node, "/metrics")[1].decode()
-            assert re.search(rf'^martlet_backlog_length{{.*database="3"}} {length}$', page, re.MULTILINE)
+            assert re.search(rf'^martlet_backlog_length{{.*database="3",queue="queue:mail"}} {length}$', page, re.MULTILINE)
 
 
 def test_the_status_names_the_top_user_address_and_keys():

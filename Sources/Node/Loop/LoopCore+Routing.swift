@@ -344,7 +344,9 @@ extension LoopCore {
             row == services.executor.table.row(of: .watch)
         {
             let disposition = replicas.readAfterEntry(
-                request.bytes, at: location, on: shard, for: requester, using: &services)
+                request.bytes, at: location, on: shard, for: requester,
+                isCurrent: replicas.isCurrent(shard, for: requester.session, now: now, services),
+                using: &services)
             if services.cluster.hasHadRules {
                 leaveGate(disposition, of: requester.session, on: shard)
             }

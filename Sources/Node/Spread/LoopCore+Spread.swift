@@ -97,7 +97,8 @@ extension LoopCore {
                 request, row, at: location, on: shard, terms: terms, for: requester, now: now,
                 using: &services)
             : replicas.read(
-                request, row, at: location, on: shard, for: requester, now: now, using: &services)
+                behindReplies: request, row, at: location, on: shard, for: requester, now: now,
+                using: &services)
         services.longInput = input
         leaveGate(disposition, of: requester.session, on: shard)
         return disposition ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)

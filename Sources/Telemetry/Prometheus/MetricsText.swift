@@ -210,8 +210,9 @@ package enum MetricsText {
         func gauge(_ name: String, _ value: Int?, _ help: String) {
             page.metric(name, "gauge", help) {
                 guard let backlog = report.backlog, let value else { return }
-                // The page needs no password, so it doesn't name the queue.
-                $0.sample(UInt64(clamping: value), [("database", backlog.databaseLabel)])
+                $0.sample(
+                    UInt64(clamping: value),
+                    [("database", backlog.databaseLabel), ("queue", backlog.maskedName)])
             }
         }
         gauge(

@@ -59,7 +59,7 @@ package struct Backlog: Equatable, Sendable {
     /// The key as one line of text, for authenticated clients.
     package var name: String { text(upTo: nil) }
 
-    /// The same for the admin port, which must not reveal session IDs.
+    /// The same for the admin and metrics ports, which must not reveal session IDs.
     package var maskedName: String { text(upTo: IdentifierPrefixes.end(in: key)) }
 
     private func text(upTo end: Int?) -> String {

@@ -116,11 +116,10 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A queue in database {{ $labels.database }} is filling the memory of {{ $labels.instance }}"
+          summary: "Queue {{ $labels.queue }} in database {{ $labels.database }} is filling the memory of {{ $labels.instance }}"
           description: >-
             Its length is {{ $value | humanize }}. At the current rate, memory reaches maxmemory or the database's quota
             within 15 minutes, and the queue's producers then get OOM. Start more workers, or slow down the producers.
-            `martlet cluster status` names the queue.
 
       - alert: MartletQueueFull
         expr: >-
@@ -130,21 +129,20 @@ groups:
           )
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses the producers of a queue in database {{ $labels.database }}"
+          summary: "{{ $labels.instance }} refuses the producers of queue {{ $labels.queue }} in database {{ $labels.database }}"
           description: >-
             Memory is full, and the queue's length is {{ $value | humanize }}. Workers and other writes use the reserve
             (maxmemory-reserve). Start more workers, or raise the limit if the host has free memory.
-            `martlet cluster status` names the queue.
 
       # Producers are refused just below the quota, where their next job doesn't fit.
       - alert: MartletQueueQuotaFull
         expr: martlet_backlog_quota_free_bytes <= martlet_backlog_quota_bytes / 50
         labels: {severity: critical}
         annotations:
-          summary: "The quota of database {{ $labels.database }} is full, and refuses the producers of a queue"
+          summary: "The quota of database {{ $labels.database }} is full, and refuses the producers of queue {{ $labels.queue }}"
           description: >-
             Workers and other writes use the reserve (maxmemory-reserve). Start more workers, or raise the quota in
-            maxmemory-databases. `martlet cluster status` names the queue.
+            maxmemory-databases.
 
       - alert: MartletWritesWaitForMemory
         expr: rate(martlet_memory_waits_total[2m]) > 1
