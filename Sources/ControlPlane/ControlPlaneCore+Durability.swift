@@ -2,11 +2,6 @@ import NodeProtocol
 import Primitives
 import Topology
 
-extension FeatureVersion {
-    /// Nodes tell each other their `durability`.
-    static let reportedDurability: UInt16 = 17
-}
-
 /// Reports which writes are acknowledged before the fsync.
 extension ControlPlaneCore {
     /// Every database, as soon as one node is periodic: its acknowledgement can complete any majority.

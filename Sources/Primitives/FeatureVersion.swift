@@ -175,6 +175,14 @@ package enum FeatureVersion {
     package static let overlappingWrites: UInt16 = 16
     /// Shards keep the versions of removed keys, so that `WATCH` notices a key that was created and deleted again.
     package static let removedKeys: UInt16 = 16
+    /// Forwarded requests carry the term of their node's replica.
+    package static let readVotes: UInt16 = 17
+    /// Every node announces a waiting subscription change at once, whatever its `raft.reads` is.
+    package static let promptAnnouncements: UInt16 = 17
+    /// Every start is on probation, and nodes exchange liveness reports.
+    package static let livenessReports: UInt16 = 17
+    /// Nodes tell each other their `durability`.
+    package static let reportedDurability: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

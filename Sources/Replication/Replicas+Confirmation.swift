@@ -119,10 +119,3 @@ extension Replicas {
             by: Member(replica: vote.replica, node: node), in: vote.term)
     }
 }
-
-extension FeatureVersion {
-    /// Forwarded requests carry the term of their node's replica.
-    package static var readVotes: UInt16 { 17 }
-    /// Every node announces a waiting subscription change at once, whatever its `raft.reads` is.
-    package static var promptAnnouncements: UInt16 { 17 }
-}

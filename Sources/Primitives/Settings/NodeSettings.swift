@@ -171,10 +171,8 @@ package struct NodeSettings: Equatable, Sendable {
             """)
         replicaListen = table.declare(
             "listen.replica", .optionalListener, default: nil,
-            """
-            The replica port: a read-only standalone port, which Sentinel clients see as a replica. Unless it is set, \
-            listen.sentinel opens it one port above the standalone port.
-            """)
+            "The replica port: a read-only standalone port, which Sentinel clients see as a replica."
+        )
         peerListen = table.declare(
             "listen.peer", .listener, default: Address(host: "127.0.0.1", port: 17000),
             "Node-to-node traffic (TCP and UDP), encrypted with keys derived from cluster.secret.")
