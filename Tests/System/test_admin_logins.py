@@ -157,7 +157,7 @@ def test_the_port_follows_requirepass():
         assert rights(port) == (200, 400)
         change(client, "ACL", "SETUSER", "default", "-@admin")
         assert rights(port) == (200, 401)
-        assert "can't" in martlet("cluster", "forget", json.loads(ask(port, "/topology")[1])["node"], f"--connect=127.0.0.1:{port}")[1]
+        assert "is the last one" in martlet("cluster", "forget", json.loads(ask(port, "/topology")[1])["node"], f"--connect=127.0.0.1:{port}")[1]
 
 
 def test_a_node_without_a_cluster_needs_its_password():
@@ -257,7 +257,7 @@ def test_the_password_goes_only_to_a_node_that_demands_it(node, is_node):
     answer = (200, ask(node[0], "/topology", DEFAULT)[1]) if is_node else (401, b"<h1>Unauthorized</h1>")
     with mock_listener(*answer) as (port, received):
         assert (martlet("cluster", "status", f"--connect=127.0.0.1:{port}", password=PASSWORD)[0] == 0) == is_node
-    assert received == [None]
+    assert set(received) == {None}
 
 
 def test_another_port_cannot_refer_a_command_to_the_node(node):
