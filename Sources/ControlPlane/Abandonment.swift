@@ -26,9 +26,11 @@ struct Abandonment: Sendable {
 
     /// Abandons the lost nodes, and returns those that are new.
     ///
-    /// The nodes of a shard without a usable survivor are exempt: only their return can restore that shard.
+    /// The nodes of a shard without a usable survivor are exempt: only their return can restore that shard. If the
+    /// metadata is too old to name them, all are.
     mutating func abandon(
-        _ lost: [NodeID], in metadata: ClusterMetadata, unusable: [QuarantinedReplica]
+        _ lost: [NodeID], in metadata: ClusterMetadata, _ logs: SurvivingLogs,
+        unusable: [QuarantinedReplica]
     ) -> [NodeID] {
         let stranded = metadata.shards.values.filter { shard in
             shard.replicas.allSatisfy { member in
@@ -36,6 +38,11 @@ struct Abandonment: Sendable {
                     || unusable.contains { $0.group == shard.id && $0.replica == member.replica }
             }
         }
+        guard
+            metadata.shards.keys.allSatisfy({ group in
+                logs.hasEntries(of: group) || stranded.contains { $0.id == group }
+            })
+        else { return [] }
         let needed = stranded.flatMap { $0.replicas.map(\.node) }
         return insert(lost.filter { !needed.contains($0) })
     }

@@ -102,7 +102,7 @@ extension ControlPlaneCore {
             peers.featureVersion(of: $0) >= FeatureVersion.spreadRules
         }
         guard
-            let (outdated, promoted) = recovery.decide(
+            let (outdated, promoted, logs) = recovery.decide(
                 own: groups.own.values.map { LogEnd($0.status) }, survivors: survivors,
                 unusable: unusable,
                 mayPromote: mayPromote, now: now)
@@ -113,7 +113,7 @@ extension ControlPlaneCore {
                 .warning,
                 "an operator forced recovery of leaderless shards from the surviving replicas"
                     + (lost.isEmpty ? "" : ", without \(names)")))
-        let abandoned = abandonment.abandon(lost, in: knownMetadata, unusable: unusable)
+        let abandoned = abandonment.abandon(lost, in: knownMetadata, logs, unusable: unusable)
         if !abandoned.isEmpty { effects.append(.persistAbandonedPeers(abandonment.peers)) }
         for node in abandoned { effects.append(.disconnect(node)) }
         let message = CoreMessage.goOn(

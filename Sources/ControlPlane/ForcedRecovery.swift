@@ -31,7 +31,7 @@ struct ForcedRecovery: Sendable {
     mutating func decide(
         own: [LogEnd], survivors: [NodeID], unusable: [QuarantinedReplica], mayPromote: Bool,
         now: Instant
-    ) -> (outdated: [GroupID], promoted: [GroupID])? {
+    ) -> (outdated: [GroupID], promoted: [GroupID], logs: SurvivingLogs)? {
         assert(!survivors.contains(where: lostNodes.contains), "a lost node takes part")
         let limit = timeoutMilliseconds
         logEnds.removeAll { _, report in now.milliseconds(since: report.at) >= limit }
@@ -51,7 +51,7 @@ struct ForcedRecovery: Sendable {
                 outdated.append(end.group)
             }
         }
-        return (outdated, promoted)
+        return (outdated, promoted, logs)
     }
 
     /// The commands that record the lost nodes, once the metadata group has a leader again.

@@ -139,6 +139,8 @@ package struct RollbackGuard: Sendable {
     /// - Returns: Whether this was a beat.
     mutating func beat(now: Moment) -> Bool {
         guard now.boot >= nextBeatAt, hasHeardPeer || isDirty || isInDoubt else { return false }
+        // On a slow disk, consecutive stored marks would otherwise be too far apart for a peer to vouch.
+        if case .running = write, !isInDoubt { return false }
         nextBeatAt = now.boot.advanced(milliseconds: Self.beatMilliseconds)
         if exchange(&hasHeardPeer, with: false), !isInDoubt {
             if record.own == nil { beginEra(above: 0, now: now) }

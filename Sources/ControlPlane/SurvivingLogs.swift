@@ -17,6 +17,10 @@ struct SurvivingLogs {
         }
     }
 
+    func hasEntries(of group: GroupID) -> Bool {
+        latest[group]?.first.map { $0.end.index > .zero } ?? false
+    }
+
     func isOutdated(_ end: LogEnd) -> Bool {
         latest[end.group]?.first.map { end.isOutdated(by: $0.end) } ?? false
     }

@@ -61,6 +61,17 @@ import Testing
         expect(node.report(for: Self.first).own, equals: LivenessMark(era: 10, count: 0))
     }
 
+    @Test("raises its mark by one for each write, however slow") func slowDisk() {
+        var node = Self.restarted(isInDoubt: false)
+        for time in stride(from: 0, through: 3000, by: 300) {
+            node.notePeerHeard()
+            _ = (node.beat(now: Self.at(time)), node.takeWrite())
+        }
+        _ = (node.written(isDurable: true), node.beat(now: Self.at(3300)), node.takeWrite())
+        _ = node.written(isDurable: true)
+        expect(node.report(for: Self.first).own?.count, equals: Self.stored.count + 2)
+    }
+
     @Test("notices when its running process is behind a peer's memory") func restoredMemory() {
         var node = Self.restarted(isInDoubt: false)
         let isSound = node.receive(Self.remembering(101), from: Self.first, now: .zero)

@@ -133,7 +133,7 @@ package struct AdminRoutes: Sendable {
         // The console.
         "": reading, "inventory": reading,
     ]
-    /// The only paths that need no login. They must show no key names.
+    /// The only paths that need no login. The longest queue's label is the only key name in them.
     private static let metricsPaths = ["livez", "readyz", "metrics"]
 
     private var methods: [String: [String]] {
