@@ -130,7 +130,7 @@ def test_a_node_that_returns_empty_at_once_replaces_its_former_identity(nodes):
 def test_join_warns_of_mixed_durability(nodes):
     first, second, _ = nodes
     first.start(RECIPE, "--appendfsync=always")
-    second.start(RECIPE)
+    second.start(RECIPE, "--appendfsync=everysec")
     first.cluster("init")
     done = subprocess.run([MARTLET, "cluster", "join", first.peer, f"--connect=127.0.0.1:{second.admin_port}"],
                           capture_output=True, text=True, timeout=120)
