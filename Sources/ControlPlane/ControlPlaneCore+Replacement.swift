@@ -23,9 +23,11 @@ extension ControlPlaneCore {
         _ replicas: [QuarantinedReplica], from node: NodeID, now: Instant,
         into effects: inout [ControlPlaneEffect]
     ) {
-        guard let record = metadata.nodes[node] else { return }
+        // A forced recovery needs the report even if no leader has confirmed the metadata since the start.
+        guard metadata.nodes[node] != nil || !areUsersCurrent && formerMetadata.nodes[node] != nil
+        else { return }
         quarantines.record(replicas, of: node, now: now)
-        guard groups.isMetadataCurrent else { return }
+        guard groups.isMetadataCurrent, let record = metadata.nodes[node] else { return }
         for lost in replicas {
             if lost.group == .metadata, lost.replica < record.metadataReplica {
                 tell(

@@ -136,6 +136,8 @@ package struct SimulationPlan: Sendable {
     var nodeDurability: Durability { periodicDatabase == nil ? durability : .sync }
     /// Whether replicas that may lack periodic entries give up waiting for the others, so that one power cut can lose some.
     var limitsAmnesia: Bool { isDurabilityDrill || periodicDatabase != nil && seed % 2 == 1 }
+    /// Whether a rollback waits for other losses to be repaired, instead of being skipped.
+    var awaitsRollbacks: Bool { seed < 500_001 }
     /// Whether a replica may be lost while another node is on probation. The operator must then force a recovery, whose gap in a capture
     /// stream the checkers don't model.
     var forcesRecoveries: Bool { nodeDurability == .periodic || seed < 500_001 && seed % 4 == 0 }
@@ -233,7 +235,6 @@ package struct SimulationPlan: Sendable {
             // Only in these few runs can a learner keep what all voters lose.
             kinds[0] = .powerCutOfVoters
         }
-        // A rollback needs a cluster without another loss, so few of the drawn ones happen.
         if durability == .sync, seed < 500_001, seed % 8 == 7, !kinds.contains(.oldCopy) {
             kinds[1] = .oldCopy
         }

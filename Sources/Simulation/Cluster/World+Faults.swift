@@ -39,7 +39,7 @@ extension World {
             let wiped = someNode()
             guard wipe(wiped) else { break }
             for node in nodes.indices where node != wiped { cutPowerForAWhile(node) }
-        case .oldCopy: prepareRollback(someNode())
+        case .oldCopy: prepareRollback(remaining: plan.awaitsRollbacks ? 20 : 0)
         case .fullDisk: fillDisks()
         case .hungDisk: hangDisks()
         case .clockStep: stepClocks()
@@ -84,7 +84,7 @@ extension World {
         case .loseReplica(let group):
             if mayLose, let lost = someReplica(where: { $0.group == group }) { quarantine([lost]) }
         case .crash, .powerCut, .isolate, .deafen, .split, .hunt, .transfer, .stallDisks,
-            .rebootAll, .loseMajority, .corruption, .restoreCopy, .stopMachine,
+            .rebootAll, .loseMajority, .corruption, .rollback, .restoreCopy, .stopMachine,
             .powerCutOfVoters:
             // After the end of the faults no new trouble begins.
             if !isHealed { performTrouble(step) }
@@ -112,6 +112,7 @@ extension World {
         case .rebootAll: rebootAll()
         case .loseMajority: loseMajority()
         case .corruption(let kind, let remaining): corruptDisks(kind, remaining: remaining)
+        case .rollback(let remaining): prepareRollback(remaining: remaining)
         case .restoreCopy(let node, let id, let other):
             if random.chance(percent: 50) || !restoreCopy(node, id, cutOff: other) {
                 corruptTails(node, cutOff: other)

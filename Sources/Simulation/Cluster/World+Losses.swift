@@ -24,7 +24,7 @@ extension World {
     /// Whether a node may lose its disks. In periodic mode the others may lose power before it is replaced; then an operator
     /// has to give it up.
     private var mayLoseDisks: Bool {
-        guard plan.lossOfMajority == nil, loss == nil, !isHealed,
+        guard plan.lossOfMajority == nil, loss == nil, !isHealed, now >= rollbackAt,
             metadata.isFormed, metadata.departures.isEmpty,
             nodes.allSatisfy({
                 $0.forgotSince == nil && ($0.isGone || !$0.hasDroppedWrite || plan.forcesRecoveries)

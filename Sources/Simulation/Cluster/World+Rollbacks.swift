@@ -36,7 +36,14 @@ extension World {
 
     /// Begins what makes forgetting dangerous: one of the three nodes of a shard misses some writes. Then the machine forgets them,
     /// while the third node, which alone has them, is cut off.
-    func prepareRollback(_ node: Int) {
+    func prepareRollback(remaining: Int) {
+        guard mayLose, hasOnlyGuardedNodes else {
+            if remaining > 0 {
+                schedule(.step(.rollback(remaining: remaining - 1)), after: .milliseconds(200))
+            }
+            return
+        }
+        let node = someNode()
         guard plan.durability == .sync, let id = replaceableNode(on: node) else { return }
         let shards = metadata.shards.values.filter { $0.replica(on: id) != nil }
         guard !shards.isEmpty else { return }
@@ -47,6 +54,7 @@ extension World {
         guard others.count >= 2, nodes[others[0]].process != nil, !areDisksStalled else { return }
         isolate(others[0], for: .milliseconds(1_500))
         beginBurst(for: .milliseconds(1_500))
+        rollbackAt = now + .milliseconds(1_400)
         schedule(
             .step(.restoreCopy(node, id, cutOff: others[1])), after: .milliseconds(1_400))
     }

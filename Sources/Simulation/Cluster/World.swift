@@ -92,6 +92,8 @@ final class World {
     var isHealed = false
     /// Since when a node has reported that its probation blocks a shard.
     var blockedSince: UInt64?
+    /// No other loss begins before the rollback that is due then.
+    var rollbackAt: UInt64 = 0
     var isRecoveryForced = false
     /// When no request was under way any more after the last fault.
     var settledAt = HistoryEntry.openEnd

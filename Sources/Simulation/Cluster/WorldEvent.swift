@@ -66,6 +66,7 @@ enum FaultStep: Sendable {
     case corruption(FaultKind, remaining: Int)
     /// The machine of the node with this id gets an old copy of its disks or corrupt WAL tails, and another one is cut off.
     case restoreCopy(Int, NodeID, cutOff: Int)
+    case rollback(remaining: Int)
     case growth(GrowthPlan.Event)
     /// The operator takes the removal of a node back.
     case keep(NodeID)
