@@ -189,7 +189,8 @@ def flip_and_mend(nodes, number):
     head = (data / "journal-0.head").read_bytes()
     segment = data / "journal-0" / f"segment-{int.from_bytes(head[20:28], 'little'):016x}.log"
     content = bytearray(segment.read_bytes())
-    used = content.rfind(content[24:40])
+    # The two slots at the segment's end hold copies of batches if the disk was slow.
+    used = content.rfind(content[24:40], 0, -128 << 10)
     content[used // 2] ^= 0x40
     segment.write_bytes(content)
     time.sleep(1)
