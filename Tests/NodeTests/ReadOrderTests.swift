@@ -22,12 +22,12 @@ import Testing
             return false
         }
         expect(rig.run([get, get], on: reader), equals: "")
-        // These confirm only the first read's round.
+        // These confirm only the round of the first two reads.
         for message in exchange(&held, with: []) { rig.deliver(message) }
         expect(rig.run([get], on: reader) == "" && rig.run([["INCR", "n"]], on: writer) == "")
         rig.delivers = { _, _, _ in true }
         for message in held { rig.deliver(message) }
         rig.advance(milliseconds: 500)
-        expect(rig.take(reader), equals: "$1\r\n1\r\n$1\r\n2\r\n$1\r\n2\r\n")
+        expect(rig.take(reader), equals: "$1\r\n1\r\n$1\r\n1\r\n$1\r\n2\r\n")
     }
 }

@@ -12,8 +12,13 @@ import Topology
 
 /// Node 0 leads the home shard. Node 1 leads group 2, which has the hash slot of `{a}`.
 @Suite("Progress with spread keys") struct SpreadProgressTests {
-    private func makeRig(rules: String, usesFastPaths: Bool = true) throws -> ClusterRig {
-        let rig = try ClusterRig { ($1.takesFastPath, $1.partByteCount) = (usesFastPaths, 4000) }
+    private func makeRig(rules: String, usesFastPaths: Bool = true, hasLeases: Bool = false) throws
+        -> ClusterRig
+    {
+        let rig = try ClusterRig { _, settings in
+            (settings.takesFastPath, settings.partByteCount) = (usesFastPaths, 4000)
+            if hasLeases { settings.raft.leaseMilliseconds = 270 }
+        }
         rig.link()
         rig.lead(1, group: 2)
         try setRules(rules, on: rig)
@@ -144,7 +149,8 @@ import Topology
 
     @Test("a new subscriber gets a key's events in order though one of its feeds opens late")
     func lateFeed() throws {
-        let rig = try makeRig(rules: "2 0 =user:")
+        // Only a leader with a lease replays events from before it has heard of the subscription.
+        let rig = try makeRig(rules: "2 0 =user:", hasLeases: true)
         enableNotifications(on: rig)
         let (subscriber, channel) = (rig.connect(2, .plain), "__keyspace@0__:user:{a}")
         rig.deliversBulk = { $0 != 2 || $1 != 0 }
