@@ -301,6 +301,7 @@ def test_a_node_that_restarts_without_a_quorum_trusts_no_outdated_user():
         assert json.loads(martlet("cluster", "status", "--json", f"--connect=127.0.0.1:{port}")[1])["node"] == nodes.nodes[0]["id"]
 
         nodes.restart(2)
+        nodes.restart(3)
         wait_until(lambda: auth("app", "new") == OK, 30, "the node has the current users")
         assert auth("app", "old").startswith(b"-WRONGPASS")
         assert [rights(port, login) for login in ("app:old", "app:new")] == [(401, 401), (200, 400)]

@@ -137,7 +137,7 @@ def test_join_warns_of_mixed_durability(nodes):
     assert done.returncode == 0 and 'warning: durability is "periodic" on' in done.stderr, done
     assert "periodic databases (acknowledged before the fsync): all" in first.cluster("status")
     second.start(RECIPE, "--appendfsync=always")
-    wait_until(lambda: "periodic" not in first.cluster("status"), 10, "the warning ends")
+    wait_until(lambda: "periodic databases" not in first.cluster("status"), 10, "the warning ends")
 
 
 def test_mistakes_are_named_and_change_nothing(nodes):
