@@ -127,9 +127,14 @@ extension World {
         emptyDisks(node, id)
     }
 
+    /// A child's replica can be lost with its parent's, and ``loss`` ends when the parent's is rebuilt.
+    private var isRepairing: Bool {
+        loss != nil || metadata.shards.values.contains { $0.id.isChild && $0.isMoving }
+    }
+
     /// Whether a torn write counts as one that never began, so that it isn't a second loss.
     func hidesTornWrite(of node: Int) -> Bool {
-        loss != nil && nodes[node].forgotSince == nil && !plan.forcesRecoveries
+        isRepairing && nodes[node].forgotSince == nil && !plan.forcesRecoveries
     }
 
     /// Whether no node depends on a single peer to vouch for it.
@@ -154,7 +159,7 @@ extension World {
     /// A node on probation needs all other replicas for an election. If one of them is lost, the operator follows the status.
     func overrideProbation() {
         let isBlocked =
-            loss != nil && plan.lossOfMajority == nil
+            (isRepairing || !metadata.splits.isEmpty) && plan.lossOfMajority == nil
             && nodes.indices.contains { node in
                 nodes[node].process?.controlPlane.core.isWaitingOnProbation(now: moment(node).boot)
                     == true
