@@ -1,3 +1,4 @@
+import ControlPlane
 import Primitives
 import Workloads
 
@@ -37,6 +38,10 @@ struct CaptureDrill {
             guard let victim, victim != node else { continue }
             world.scheduleStart(victim, after: .milliseconds(100))
             drills.sleep(.seconds(2))
+            // After a torn write, the next crash would leave no quorum before then.
+            drills.wait("the restarted node has caught up") {
+                world.nodes[victim].process?.controlPlane.core.isOnProbation == false
+            }
         }
         if world.isFaultless { evict() }
         drills.sleep(.seconds(2))
