@@ -16,6 +16,8 @@ extension World {
         guard case .array(let entries)? = ask("XRANGE \(CaptureWorkload.stream) - +"),
             case .array(let values)? = ask("MGET " + CaptureWorkload.keys.joined(separator: " "))
         else { return }
+        // The stream then reports a gap.
+        if isRecoveryForced { return }
         var history = CaptureHistory()
         for entry in entries { history.replay(Array(entry.words.dropFirst())) }
         if let fault = history.faults.first { return violate("in the capture stream, \(fault)") }

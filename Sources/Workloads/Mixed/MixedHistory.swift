@@ -107,8 +107,15 @@ struct MixedHistory {
         }
     }
 
+    /// The capture stream reports a gap, after which its events no longer reproduce the keys.
+    mutating func expectCaptureGap() {
+        capture = nil
+        capturedEvents.removeAll()
+    }
+
     /// Takes the capture stream's next entry: names and values in turn.
     mutating func add(captured entry: [String], at time: UInt64) {
+        guard capture != nil else { return }
         guard entry.count >= 4 else { return complain("\(entry) was captured", at: time) }
         let (name, key) = (entry[1], entry[3])
         let before = capturedIDs(of: key)

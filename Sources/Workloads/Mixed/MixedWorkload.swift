@@ -112,6 +112,9 @@ package final class MixedWorkload: FamilyWorkload {
         drainedAt > time || !features.contains(.capture)
     }
 
+    /// An operator has forced a recovery.
+    package func expectCaptureGap() { history.expectCaptureGap() }
+
     package func start() {
         for (client, role) in Self.roles.enumerated() {
             if role == .subscriber, !features.contains(.notifications) { continue }
