@@ -67,8 +67,8 @@ def test_snapshot_forms_no_quorum_with_a_node_that_was_down(trio: Trio, witness:
         kill(c)
         time.sleep(OUTSIDE_WINDOW_SECONDS)
     files = snapshot_of(b)
+    time.sleep(OUTSIDE_WINDOW_SECONDS)
     if "after" in witness:
-        time.sleep(OUTSIDE_WINDOW_SECONDS)
         kill(c)
     assert run(a, "SET", "key", "new") == OK
     kill(a, b)
