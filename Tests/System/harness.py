@@ -372,27 +372,27 @@ def cluster(nodes=3, settings=(), settled=True):
                 made.local("stop", check=False)
 
 
-def admin(node, path):
-    """(status, body) of a node's admin listener; status 0 when it doesn't answer.
+def admin(node, path, timeout=10, body=None):
+    """(status, body) of a node's admin listener; status 0 when it doesn't answer. With a JSON body, the request is a POST.
 
     Like `martlet cluster`, it repeats a request that needs a login on the node's operator socket."""
     import http.client
 
-    def get(local=None):
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node["admin_port"], timeout=10)) as connection:
+    def send(local=None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node["admin_port"], timeout=timeout)) as connection:
             if local:
                 connection.sock = socket.socket(socket.AF_UNIX)
-                connection.sock.settimeout(10)
+                connection.sock.settimeout(timeout)
                 connection.sock.connect(local)
-            connection.request("GET", path)
+            connection.request("POST" if body else "GET", path, body, {"Content-Type": "application/json"} if body else {})
             answer = connection.getresponse()
             return answer.status, answer.read()
 
     try:
-        status, body = get()
-        if status in (401, 503) and b'"socket":' in body:
-            return get(operator_socket(node["admin_port"], body))
-        return status, body
+        status, reply = send()
+        if status in (401, 503) and b'"socket":' in reply:
+            return send(operator_socket(node["admin_port"], reply))
+        return status, reply
     # An HTTPException is an answer that ended half-way: the node died.
     except (http.client.HTTPException, OSError):
         return 0, b""

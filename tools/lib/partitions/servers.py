@@ -1,6 +1,5 @@
 """What runs on the hosts: Martlet, or Redis Cluster. Each host has a disk of its own, which can lose its power."""
 import contextlib
-import http.client
 import json
 import os
 import pathlib
@@ -11,7 +10,7 @@ import struct
 import subprocess
 
 from disks import run
-from harness import MARTLET, Closed, RawClient, end_process, wait_until
+from harness import MARTLET, Closed, RawClient, admin, end_process, wait_until
 from partitions.network import CLIENTS, address_of, command_on, inside, zone_of
 
 CLUSTER_PORT, PLAIN_PORT, PEER_PORT, ADMIN_PORT = 7000, 6379, 17000, 7080
@@ -215,15 +214,7 @@ class Martlet:
 
 def ask(path, timeout=0.5, body=None):
     """(status, body) of the admin listener of the host that this thread is on; status 0 without an answer."""
-    connection = http.client.HTTPConnection("127.0.0.1", ADMIN_PORT, timeout=timeout)
-    try:
-        connection.request("POST" if body else "GET", path, body, {"Content-Type": "application/json"})
-        answer = connection.getresponse()
-        return answer.status, answer.read()
-    except (http.client.HTTPException, OSError):
-        return 0, b""
-    finally:
-        connection.close()
+    return admin({"admin_port": ADMIN_PORT}, path, timeout, body)
 
 
 class RedisCluster:
