@@ -36,7 +36,11 @@ package struct ReplyWriter: ~Copyable, Sendable {
     /// Whether errors are counted. Not for the parts that a client's request was split into: what the
     /// client is answered counts.
     package private(set) var countsErrors = true
-    /// How many errors have been written.
+    /// Whether ``replyErrors`` belongs to this reply. A flag is cheaper to reset than the array.
+    private var hasReplyErrors = false
+    /// The errors that have been counted since ``begin(version:isDiscarding:countsErrors:)``, and where they are in ``buffer``.
+    private var replyErrors: [(offset: Int, code: String)] = []
+    /// How many errors have been written, and not dropped.
     package private(set) var errorCount = 0
     /// ``errorCount`` by error code, such as `WRONGTYPE`, since ``resetErrorCounts()``.
     package private(set) var errorCounts = SortedMap<String, Int>()
@@ -56,6 +60,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
         self.version = version
         self.isDiscarding = isDiscarding
         self.countsErrors = countsErrors
+        hasReplyErrors = false
         replyStart = buffer.count
         isTooLong = false
     }
@@ -185,18 +190,31 @@ package struct ReplyWriter: ~Copyable, Sendable {
         if errorCounts.count < errorCodeLimit || errorCounts[code] != nil {
             errorCounts[code, default: 0] += 1
         }
+        if !exchange(&hasReplyErrors, with: true) { replyErrors.removeAll() }
+        replyErrors.append((buffer.count, code))
+    }
+
+    @inline(never)
+    private mutating func uncountErrors() {
+        while let (offset, code) = replyErrors.last, offset >= replyStart {
+            replyErrors.removeLast()
+            errorCount -= 1
+            if let count = errorCounts[code] { errorCounts[code] = count > 1 ? count - 1 : nil }
+        }
     }
 
     package mutating func resetErrorCounts() { errorCounts.removeAll() }
 
-    /// Removes what has been written of the reply.
+    /// Removes what has been written of the reply. Its errors no longer count, since no client gets them.
     package mutating func dropReply() {
+        if hasReplyErrors { uncountErrors() }
         buffer.truncate(to: replyStart)
         isTooLong = false
     }
 
-    /// The same, and hands it out. A large one that is alone in ``buffer`` isn't copied.
+    /// Removes the reply, and hands it out. A large one that is alone in ``buffer`` isn't copied.
     package mutating func takeReply() -> [UInt8] {
+        hasReplyErrors = false
         defer { dropReply() }
         return replyStart == 0 && buffer.count >= largeByteCount
             ? buffer.take() : [UInt8](copying: buffer.span.extracting(replyStart...))

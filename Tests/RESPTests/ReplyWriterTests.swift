@@ -11,6 +11,24 @@ import Testing
         return String(decoding: writer.bytes, as: UTF8.self)
     }
 
+    @Test("counts only the errors that are not dropped") func droppedErrors() {
+        var writer = ReplyWriter()
+        writer.error("ERR sent")
+        writer.begin(version: .two)
+        writer.error("ERR handed out")
+        _ = writer.takeReply()
+        writer.begin(version: .two)
+        writer.error("ERR sent before the next reply")
+        writer.beginReply()
+        writer.array(2)
+        writer.error("NOGROUP dropped")
+        writer.error("ERR dropped")
+        writer.dropReply()
+        expect(writer.errorCount, equals: 3)
+        expect(writer.errorCounts.keys, equals: ["ERR"])
+        expect(writer.errorCounts["ERR"], equals: 3)
+    }
+
     @Test("null, maps, doubles and booleans differ by version") func versions() {
         let write: (inout ReplyWriter) -> Void = {
             $0.null()

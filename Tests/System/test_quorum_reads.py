@@ -44,6 +44,15 @@ def test_a_leader_that_hears_no_follower_answers_nothing(nodes, words, reply):
         assert client.reply() == reply
 
 
+@pytest.mark.parametrize("words", [("XREADGROUP", "GROUP", "g", "c", "STREAMS", "missing", ">"), ("LPOP", "x"), ("LLEN", "x")])
+def test_an_error_counts_once(nodes, words):
+    with Connection(nodes.nodes[leader_of(nodes) - 1]["plain_port"]) as client:
+        before = client.info("total_error_replies")
+        client.socket.sendall(request(words))
+        assert client.socket.recv(1000).startswith(b"-")
+        assert client.info("total_error_replies") == before + 1
+
+
 def is_stopped(pid):
     return all(stat.read_text().rpartition(")")[2].split()[0] == "T" for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat"))
 
