@@ -69,6 +69,8 @@ package struct RollbackGuard: Sendable {
     }
 
     var isInDoubt: Bool { doubt != nil }
+    /// How many peers have judged the directory that is in doubt.
+    var answerCount: Int { doubt?.verdicts.count ?? 0 }
 
     func report(for peer: NodeID) -> LivenessReport {
         var report = LivenessReport(own: durable, remembered: record.peers[peer])

@@ -515,7 +515,8 @@ extension LoopCore {
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
-        case .vouched: replicas.acceptVoucher(using: &services)
+        case .vouched(let hasSeveralPeers):
+            replicas.acceptVoucher(awaitsVoters: hasSeveralPeers, now: now, using: &services)
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.metadata.epoch { follow(state, now: now) }
             replicas.noteMetadataCaughtUp(using: &services)
