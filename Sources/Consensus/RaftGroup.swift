@@ -259,6 +259,9 @@ package struct RaftGroup: Sendable {
     /// The shard clock at present, in milliseconds since the epoch; never below the log's stamps.
     package func stamp(now: Moment) -> Int64 { max(clock.stamp(now: now), log.lastStamp) }
 
+    /// See ``ShardClock/wallError``.
+    package mutating func setWallError(_ milliseconds: Int64) { clock.wallError = milliseconds }
+
     /// What to write to disk so that the shard clock outlives a restart.
     package func persistedClock(now: Moment) -> PersistedClock? { clock.persisted(now: now) }
 

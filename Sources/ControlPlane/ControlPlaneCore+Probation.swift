@@ -81,6 +81,7 @@ extension ControlPlaneCore {
         else { return }
         if isAnswer { report.isAsking = false }
         report.isWaiting = isWaitingOnProbation(now: now)
+        report.wallMilliseconds = max(0, majorityClock.wallMilliseconds(at: now))
         peers.send(.liveness(report), to: node, into: &effects)
     }
 

@@ -11,11 +11,9 @@ import Testing
         cluster.settle()
         _ = cluster.propose(1, "acknowledged")
         cluster.settle(cut: [3])
-        cluster.replicas[1].disk.entries.removeLast()
-        cluster.replicas[1].disk.isUnconfirmed = true
-        for number in 1...3 { cluster.restart(number) }
-        let now = cluster.replicas[1].now
-        cluster.replicas[1].group?.confirmData(awaitsVoters: awaitsVoters, now: now)
+        cluster.restart(1)
+        cluster.restartVouched(2, awaitsVoters: awaitsVoters)
+        cluster.restart(3)
         return cluster
     }
 

@@ -515,6 +515,9 @@ extension LoopCore {
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
+        case .clockError(let milliseconds):
+            replicas.note(
+                clockError: services.settings.fault == .leaderClockTrusted ? 0 : milliseconds)
         case .vouched(let hasSeveralPeers):
             replicas.acceptVoucher(awaitsVoters: hasSeveralPeers, now: now, using: &services)
         case .usersAreCurrent(let state):

@@ -228,7 +228,7 @@ extension World {
             .continueApplying,
             .continueInBackground,
             .changeMetadata, .vouched, .probationEnded, .usersAreCurrent, .isolation,
-            .parametersChanged, .parametersRefused,
+            .parametersChanged, .parametersRefused, .clockError,
             .formerPeers,
             .formerMetadata, .condition,
             .activity:
