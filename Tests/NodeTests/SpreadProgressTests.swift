@@ -147,10 +147,11 @@ import Topology
         expect(rig.take(reader), equals: "*-1\r\n")
     }
 
-    @Test("a new subscriber gets a key's events in order though one of its feeds opens late")
-    func lateFeed() throws {
-        // Only a leader with a lease replays events from before it has heard of the subscription.
-        let rig = try makeRig(rules: "2 0 =user:", hasLeases: true)
+    @Test(
+        "a new subscriber gets a key's events in order though one of its feeds opens late",
+        arguments: [false, true])
+    func lateFeed(hasLeases: Bool) throws {
+        let rig = try makeRig(rules: "2 0 =user:", hasLeases: hasLeases)
         enableNotifications(on: rig)
         let (subscriber, channel) = (rig.connect(2, .plain), "__keyspace@0__:user:{a}")
         rig.deliversBulk = { $0 != 2 || $1 != 0 }
@@ -160,8 +161,14 @@ import Topology
         try require(ask(rig, "DEL", "user:{a}") == ":1\r\n")
         rig.deliversBulk = { _, _ in true }
         rig.advance(milliseconds: 3000)
+        try require(ask(rig, "MSETNX", "user:{a}", "v", "other", "v") == ":1\r\n")
+        try require(ask(rig, "DEL", "user:{a}") == ":1\r\n")
+        rig.advance(milliseconds: 1000)
         let words = rig.take(subscriber).split(separator: "\r\n")
-        expect(words.filter { $0 == "set" || $0 == "del" }, equals: ["set", "del"])
+        let events = words.filter { $0 == "set" || $0 == "del" }
+        // Only a leader with a lease replays all events from before it has heard of the subscription.
+        expect(events.count >= (hasLeases ? 4 : 2))
+        expect(events, equals: Array(["set", "del", "set", "del"].suffix(events.count)))
     }
 
     @Test(
