@@ -13,7 +13,7 @@ extension RaftGroup {
             survivors.isEmpty
             ? configurations.hasVote(replica, after: commitIndex) : electorate.hasVote(replica)
         guard mayWin else { return }
-        updateVoteMarks(now: now)
+        amnesia?.tick(now: now.boot)
         becomeFollower(term, leader: nil, now: now, into: &effects)
         role = .preCandidate
         ballots = [ownBallot(now)]
@@ -141,11 +141,6 @@ extension RaftGroup {
         return role == .leader || isAsleep || (now.boot < deadline && !isSoleVoter)
     }
 
-    private mutating func updateVoteMarks(now: Moment) {
-        amnesia?.tick(now: now.boot)
-        if let votesMarkedUntil, now.boot >= votesMarkedUntil { self.votesMarkedUntil = nil }
-    }
-
     private func isUpToDate(_ request: RaftMessage.VoteRequest) -> Bool {
         (request.lastTerm, request.lastIndex) >= (log.lastTerm, log.lastIndex)
     }
@@ -176,7 +171,7 @@ extension RaftGroup {
         into effects: inout [RaftEffect]
     ) {
         if message.term > term, refusesElections(now: now) { return }
-        updateVoteMarks(now: now)
+        amnesia?.tick(now: now.boot)
         let isGranted = message.term > term && isUpToDate(request)
         let body = RaftMessage.Body.preVoteResponse(answer(request, isGranted: isGranted, now: now))
         durability.send(
@@ -304,7 +299,7 @@ extension RaftGroup {
     private mutating func becomeLeader(now: Moment, into effects: inout [RaftEffect]) {
         role = .leader
         leader = member
-        (earlyElection, votesMarkedUntil) = (nil, nil)
+        earlyElection = nil
         postponedElectionCount = 0
         hasSleptSinceStamp = false
         var reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }

@@ -31,7 +31,7 @@ extension RaftGroup {
         if !survivors.isEmpty { survivors = [] }
         resetElectionDeadline(now)
         postponedElectionCount = 0
-        (earlyElection, votesMarkedUntil) = (nil, nil)
+        earlyElection = nil
         refusalDeadline = max(
             refusalDeadline, now.boot.advanced(milliseconds: settings.electionMilliseconds))
         switch message.body {
@@ -229,14 +229,8 @@ extension RaftGroup {
             nonce: 0)
     }
 
-    /// A peer has confirmed that the replica was not rolled back by more than a moment.
-    ///
-    /// That moment may hold acknowledged entries. With `awaitsVoters`, the replica therefore marks its votes until it hears a leader,
-    /// or until a running voter with a longer log has had time to win.
-    package mutating func confirmData(awaitsVoters: Bool, now: Moment) {
-        if awaitsVoters, isUnconfirmed, !isSoleVoter {
-            votesMarkedUntil = now.boot.advanced(milliseconds: settings.vouchedMilliseconds)
-        }
+    /// The host has learned that the replica was not rolled back.
+    package mutating func confirmData() {
         if amnesia?.isOnlyUnconfirmed == true { amnesia = nil } else { amnesia?.confirm() }
     }
 

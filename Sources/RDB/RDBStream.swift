@@ -63,10 +63,8 @@ struct RDBStream {
     }
 
     /// Fills an empty stream.
-    func fill(
-        _ stream: inout Stream, _ strings: RDBStrings, now: Int64, _ correction: ClockCorrection
-    ) throws(CommandError) {
-        try producers?.add(to: &stream, strings, now: now, correction)
+    func fill(_ stream: inout Stream, _ strings: RDBStrings, now: Int64) throws(CommandError) {
+        try producers?.add(to: &stream, strings, now: now)
         for entry in entries {
             var fields = StreamFields()
             for field in 0..<entry.fieldCount {
@@ -84,7 +82,7 @@ struct RDBStream {
                 strings[group.name], lastID: group.lastID,
                 entriesRead: hasCounts ? group.entriesRead : progress.addedCount(upTo: group.lastID)
             )
-            group.fill(&stream[group: number], strings, correction)
+            group.fill(&stream[group: number], strings)
         }
     }
 

@@ -39,13 +39,9 @@ extension Replicas {
     }
 
     /// A peer has seen the node's previous run end where its data directory says.
-    package mutating func acceptVoucher(
-        awaitsVoters: Bool, now: Moment, using services: inout LoopServices
-    ) {
+    package mutating func acceptVoucher(using services: inout LoopServices) {
         guard services.probation.mayEndByVoucher else { return }
-        for index in shards.indices {
-            shards[index].raft.confirmData(awaitsVoters: awaitsVoters, now: now)
-        }
+        for index in shards.indices { shards[index].raft.confirmData() }
         endProbation(using: &services)
     }
 

@@ -182,7 +182,6 @@ extension ReplicatedState {
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
         setRemovedKeys(RemovedKeysByDatabase())
-        restore(ClockCorrection.none)
     }
 
     // MARK: Derived fields

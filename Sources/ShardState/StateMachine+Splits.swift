@@ -80,10 +80,7 @@ extension StateMachine {
         )
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.durability = durability
-        for half in [self, child] {
-            half.setRemovedKeys(removed.inherited(by: half.slots))
-            half.restore(clockCorrection)
-        }
+        for half in [self, child] { half.setRemovedKeys(removed.inherited(by: half.slots)) }
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
         child.noteHiddenKeys()

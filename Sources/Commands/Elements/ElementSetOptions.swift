@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 import RESP
 
@@ -41,12 +40,10 @@ package struct ElementSetOptions {
     ///   - request: The request.
     ///   - command: Its command.
     ///   - now: The time from which times count.
-    ///   - correction: The shard's.
     ///   - featureVersion: The shard's feature version; only `HSETEX` depends on it.
     /// - Throws: The error to answer.
     package init(
         parsing request: borrowing Request, _ command: Command, now: Int64,
-        correction: ClockCorrection,
         featureVersion: UInt16 = FeatureVersion.first
     ) throws(CommandError) {
         self.command = command
@@ -55,7 +52,7 @@ package struct ElementSetOptions {
             if command.noun.isKeyword(request[index]) {
                 try takeElements(request, index)
                 index = first + count * command.stride
-            } else if try takeTime(request, index, now, correction) {
+            } else if try takeTime(request, index, now) {
                 index += 2
             } else if try takeWord(request[index]) {
                 index += 1
@@ -93,7 +90,7 @@ package struct ElementSetOptions {
     }
 
     private mutating func takeTime(
-        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection
+        _ request: borrowing Request, _ index: Int, _ now: Int64
     ) throws(CommandError) -> Bool {
         let word = request[index]
         let unit: Expiration.Unit
@@ -114,7 +111,7 @@ package struct ElementSetOptions {
         time = .deadline(
             try ElementExpiration.deadline(
                 request[index + 1], unit, isRelative: isRelative, command: command.rawValue,
-                now: now, correction: correction))
+                now: now))
         return true
     }
 

@@ -1,4 +1,3 @@
-import Keyspace
 import RESP
 
 /// When a key is to end, as an argument says it.
@@ -35,25 +34,23 @@ package struct Expiration {
         }
     }
 
-    /// The deadline on the shard's clock, for commands that want a positive time.
+    /// The deadline in milliseconds since the epoch, for commands that want a positive time.
     package func deadline(
-        _ request: borrowing Request, command: String, now: Int64, correction: ClockCorrection
+        _ request: borrowing Request, command: String, now: Int64
     ) throws(CommandError) -> Int64 {
         let time = try request[argument].integerArgument()
         guard time > 0 else { throw .invalidExpireTime(command) }
-        return try Self.deadline(
-            time, unit, isRelative, command: command, now: now, correction: correction)
+        return try Self.deadline(time, unit, isRelative, command: command, now: now)
     }
 
-    /// `time` on the shard's clock; it may be in the past.
+    /// `time` in milliseconds since the epoch; it may be in the past.
     package static func deadline(
-        _ time: Int64, _ unit: Unit, _ isRelative: Bool, command: String, now: Int64,
-        correction: ClockCorrection
+        _ time: Int64, _ unit: Unit, _ isRelative: Bool, command: String, now: Int64
     ) throws(CommandError) -> Int64 {
         let (scaled, overflow) = time.multipliedReportingOverflow(by: unit == .seconds ? 1000 : 1)
         let (deadline, carry) = scaled.addingReportingOverflow(isRelative ? now : 0)
         guard !overflow, !carry else { throw .invalidExpireTime(command) }
         // The highest value stands for no deadline at all.
-        return min(isRelative ? deadline : correction.stamp(of: deadline), .max - 1)
+        return min(deadline, .max - 1)
     }
 }

@@ -87,14 +87,12 @@ package struct StreamAddOptions {
         if command == .xadd { try checkEntry(request) }
     }
 
-    package var hasTime: Bool { due != nil }
-
-    /// When the entry enters the stream, on the stream's clock; `nil`: now.
-    package func due(from present: ScheduleTime) -> Int64? {
+    /// When the entry enters the stream; `nil`: now.
+    package func due(now: Int64) -> Int64? {
         switch due {
         case nil: nil
-        case .after(let milliseconds): present.time(after: milliseconds)
-        case .at(let time): present.time(at: time)
+        case .after(let milliseconds): now + milliseconds
+        case .at(let time): time > now ? time : nil
         }
     }
 

@@ -64,8 +64,7 @@ enum MemberTTLCommands {
 
     private static let saddex: WriteBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(
-            parsing: request, .saddex, now: context.now, correction: keyspace.clockCorrection)
+        let options = try ElementSetOptions(parsing: request, .saddex, now: context.now)
         var place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willChangeDeadlines(options.count)
         guard allows(options, request, keyspace.elements(at: place), &context) else {
@@ -98,8 +97,7 @@ enum MemberTTLCommands {
     /// Answers if the condition fails.
     private static let peekSaddex: PeekBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(
-            parsing: request, .saddex, now: context.present, correction: keyspace.clockCorrection)
+        let options = try ElementSetOptions(parsing: request, .saddex, now: context.present)
         guard options.condition != .none else { return false }
         let place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willPass(options.count, of: .set)
@@ -148,11 +146,7 @@ enum MemberTTLCommands {
                     reply.integer(deadline == nil ? -2 : -1)
                     continue
                 }
-                let time = max(
-                    0,
-                    isRelative
-                        ? deadline - context.present
-                        : keyspace.clockCorrection.wallTime(of: deadline))
+                let time = max(0, deadline - (isRelative ? context.present : 0))
                 reply.integer(unit == .seconds && time > 0 ? (time - 1) / 1000 + 1 : time)
             }
         }

@@ -24,8 +24,7 @@ extension HashCommands {
         { keyspace, request, context, reply throws(CommandError) in
             let place = try context.locateHash(of: request, in: keyspace)
             let deadline = try ElementExpiration.deadline(
-                request[2], unit, isRelative: isRelative, command: name, now: context.present,
-                correction: keyspace.clockCorrection)
+                request[2], unit, isRelative: isRelative, command: name, now: context.present)
             let options = try ElementExpireOptions(parsing: request)
             var answers: [Int] = []
             for index in options.elements.indices {
@@ -75,17 +74,11 @@ extension HashCommands {
     }
 
     static let hexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let correction = keyspace.clockCorrection
-        try answer(keyspace, request, &context, &reply) { deadline, _ in
-            (correction.wallTime(of: deadline) &+ 999) / 1000
-        }
+        try answer(keyspace, request, &context, &reply) { deadline, _ in (deadline &+ 999) / 1000 }
     }
 
     static let hpexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        let correction = keyspace.clockCorrection
-        try answer(keyspace, request, &context, &reply) { deadline, _ in
-            correction.wallTime(of: deadline)
-        }
+        try answer(keyspace, request, &context, &reply) { deadline, _ in deadline }
     }
 
     /// For each field -2 without it, -1 without a deadline, else what `shown` makes of deadline and
@@ -115,8 +108,7 @@ extension HashCommands {
     // MARK: HGETEX and HSETEX
 
     static let hgetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(
-            parsing: request, .hgetex, now: context.now, correction: keyspace.clockCorrection)
+        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.now)
         var place = try context.locateHash(of: request, in: keyspace)
         reply.array(options.count)
         for index in options.names {
@@ -137,8 +129,7 @@ extension HashCommands {
     }
 
     static let peekHgetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(
-            parsing: request, .hgetex, now: context.present, correction: keyspace.clockCorrection)
+        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.present)
         let place = try context.locateHash(of: request, in: keyspace)
         if options.time != .none, place.isPresent {
             for index in options.names {
@@ -155,8 +146,7 @@ extension HashCommands {
 
     static let hsetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.now, correction: keyspace.clockCorrection,
-            featureVersion: context.featureVersion)
+            parsing: request, .hsetex, now: context.now, featureVersion: context.featureVersion)
         var place = try context.locateHash(of: request, in: keyspace)
         guard allows(options, request, place, keyspace, &context) else { return reply.integer(0) }
         for index in options.names {
@@ -181,8 +171,7 @@ extension HashCommands {
 
     static let peekHsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.present, correction: keyspace.clockCorrection,
-            featureVersion: context.featureVersion)
+            parsing: request, .hsetex, now: context.present, featureVersion: context.featureVersion)
         let place = try context.locateHash(of: request, in: keyspace)
         if allows(options, request, place, keyspace, &context) { return false }
         reply.integer(0)

@@ -18,9 +18,7 @@ struct StreamClaimOptions {
     /// The group has read up to this one, if that is more than it had.
     private(set) var lastID = StreamID.smallest
 
-    init(parsing request: borrowing Request, now: Int64, correction: ClockCorrection)
-        throws(CommandError)
-    {
+    init(parsing request: borrowing Request, now: Int64) throws(CommandError) {
         guard let idleTime = request[4].decimalInteger() else { throw .invalid("min-idle-time") }
         self.idleTime = max(idleTime, 0)
         var index = 5
@@ -28,14 +26,14 @@ struct StreamClaimOptions {
         ids = 5..<index
         deliveryTime = now
         while index < request.count {
-            index = try takeOption(request, index, now, correction)
+            index = try takeOption(request, index, now)
         }
         // Those of a client whose clock is ahead count as now.
         if !(0...now ~= deliveryTime) { deliveryTime = now }
     }
 
     private mutating func takeOption(
-        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection
+        _ request: borrowing Request, _ index: Int, _ now: Int64
     ) throws(CommandError) -> Int {
         let word = request[index]
         if word.equalsIgnoringCase("force") {
@@ -53,7 +51,7 @@ struct StreamClaimOptions {
             deliveryTime = now &- time
         } else if word.equalsIgnoringCase("time") {
             guard let time = value.decimalInteger() else { throw .invalid("TIME option") }
-            deliveryTime = time < 0 ? time : max(0, correction.stamp(of: time))
+            deliveryTime = time
         } else if word.equalsIgnoringCase("retrycount") {
             guard let count = value.decimalInteger() else { throw .invalid("RETRYCOUNT option") }
             deliveryCount = count < 0 ? nil : Int(count)

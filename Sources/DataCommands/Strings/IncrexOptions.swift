@@ -85,11 +85,9 @@ struct IncrexOptions {
 
     /// What the key's deadline becomes.
     func deadline(
-        _ request: borrowing Request, instead current: Int64, now: Int64,
-        correction: ClockCorrection
+        _ request: borrowing Request, instead current: Int64, now: Int64
     ) throws(CommandError) -> Int64 {
-        let given = try expiration?.deadline(
-            request, command: "increx", now: now, correction: correction)
+        let given = try expiration?.deadline(request, command: "increx", now: now)
         if persists { return Keyspace.noDeadline }
         guard let given, !keepsOldDeadline || current == Keyspace.noDeadline else {
             return current

@@ -102,9 +102,9 @@ struct SetOptions {
 
     /// The deadline that the options give, if they do.
     func deadline(
-        _ request: borrowing Request, command: String, now: Int64, correction: ClockCorrection
+        _ request: borrowing Request, command: String, now: Int64
     ) throws(CommandError) -> Int64? {
-        try expiration?.deadline(request, command: command, now: now, correction: correction)
+        try expiration?.deadline(request, command: command, now: now)
     }
 
     /// Whether `SET` may set the key at `place`.

@@ -34,8 +34,7 @@ extension StringCommands {
     static let msetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let pairs = try countedPairs(of: request)
         let options = try SetOptions(parsing: request, from: pairs.upperBound, of: .msetex)
-        let deadline = try options.deadline(
-            request, command: "msetex", now: context.now, correction: keyspace.clockCorrection)
+        let deadline = try options.deadline(request, command: "msetex", now: context.now)
         guard allows(options, pairs, of: request, in: keyspace, &context) else {
             return reply.integer(0)
         }
@@ -49,8 +48,7 @@ extension StringCommands {
     static let peekMsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let pairs = try countedPairs(of: request)
         let options = try SetOptions(parsing: request, from: pairs.upperBound, of: .msetex)
-        _ = try options.deadline(
-            request, command: "msetex", now: context.present, correction: keyspace.clockCorrection)
+        _ = try options.deadline(request, command: "msetex", now: context.present)
         guard options.condition != .none,
             !allows(options, pairs, of: request, in: keyspace, &context)
         else { return false }

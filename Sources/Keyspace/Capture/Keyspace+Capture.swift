@@ -111,8 +111,7 @@ extension Keyspace {
     /// Appends the next event to a capture stream.
     package mutating func append(event: consuming StreamFields, to stream: StreamPlace, now: Int64)
     {
-        let time = self[stream].clock(under: clockCorrection).wallTime(of: now)
-        self[stream].appendEvent(event, now: time)
+        self[stream].appendEvent(event, now: now)
     }
 
     // MARK: Gaps

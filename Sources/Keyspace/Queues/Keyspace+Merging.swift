@@ -41,8 +41,7 @@ extension Keyspace {
     {
         let (live, now) = (presentEntry(place), place.now)
         let hasLiveRule = live.stream.isCapturing
-        let result = StreamMerge.append(
-            live.stream, to: &old.stream, now: now, under: clockCorrection)
+        let result = StreamMerge.append(live.stream, to: &old.stream, now: now)
         guard result == .merged || result == .mergedIntoQueue else {
             bury(old)
             return result

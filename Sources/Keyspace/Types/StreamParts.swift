@@ -11,8 +11,6 @@ struct StreamParts: ~Copyable {
     private(set) var producers = Box<StreamProducers>()
     var schedule = Box<StreamSchedule>()
     var retention = StreamRetention()
-    /// See ``Stream/clock(under:)``.
-    var clock = ClockCorrection.none
     /// Set through ``Keyspace/setCapture(_:of:)``, which keeps the keyspace's index.
     var capture: CaptureRule?
     /// Set if its events are relayed from the shards' outboxes.
@@ -143,7 +141,7 @@ struct StreamParts: ~Copyable {
 
     func image(partition: Int?) -> StreamPartsImage {
         StreamPartsImage(
-            idempotence: idempotence, retention: retention, clock: clock, sweepStart: sweepStart,
+            idempotence: idempotence, retention: retention, sweepStart: sweepStart,
             sweepTime: sweepTime, groupsDue: groupsDue, partition: partition,
             capturedCount: capturedCount,
             scheduledCount: schedule.isEmpty ? nil : schedule.value.addedCount,
@@ -152,7 +150,7 @@ struct StreamParts: ~Copyable {
     }
 
     mutating func restore(_ image: StreamPartsImage) {
-        (idempotence, retention, clock) = (image.idempotence, image.retention, image.clock)
+        (idempotence, retention) = (image.idempotence, image.retention)
         (sweepStart, sweepTime, groupsDue) = (image.sweepStart, image.sweepTime, image.groupsDue)
         capturedCount = image.capturedCount
         if let count = image.scheduledCount {

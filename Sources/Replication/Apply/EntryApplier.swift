@@ -446,8 +446,7 @@ struct EntryApplier {
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms
         case .scriptTime:
-            let stamp = machine.clockCorrection.wallTime(of: applying.entry.stamp)
-            guard machine.scriptClock.advance(to: bytes, stamp: stamp) else {
+            guard machine.scriptClock.advance(to: bytes) else {
                 return applying.stopBeforeUnreadable()
             }
         case .scriptGrant: break
@@ -463,10 +462,6 @@ struct EntryApplier {
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
         case .durability:
             guard (try? machine.durability.adopt(bytes)) != nil else {
-                return applying.stopBeforeUnreadable()
-            }
-        case .clockCorrection:
-            guard machine.correctClock(by: bytes, now: applying.entry.stamp, index: index) else {
                 return applying.stopBeforeUnreadable()
             }
         case .eventClasses:

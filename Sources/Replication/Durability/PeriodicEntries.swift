@@ -74,8 +74,7 @@ enum PeriodicEntries {
                 if machine.hasDeadline(dueAt: stamp, outside: databases) { return false }
             case .scriptTerms, .scriptTime, .streamNodeSize, .eventClasses, .literal: break
             case .flushDatabase, .checkState, .poison, .endWait, .part, .joined, .split, .settle,
-                .subscriberCounts, .scriptGrant, .relayed, .spreadRules, .keyLoan, .durability,
-                .clockCorrection:
+                .subscriberCounts, .scriptGrant, .relayed, .spreadRules, .keyLoan, .durability:
                 return false
             }
         }

@@ -20,7 +20,6 @@ struct ScriptDrill {
     private var steps: Drills
     private var drawer: ScriptCallDrawer
     private var lastMicroseconds: Int64 = 0
-    private var lastReplyTime: UInt64 = 0
 
     init(in world: World, _ clients: DrillClients) {
         self.world = world
@@ -143,11 +142,7 @@ struct ScriptDrill {
             return []
         }
         let microseconds = seconds * 1_000_000 + fraction
-        // Replies from before the step may still be on their way.
-        let isSetBack =
-            world.corrections.lastStepBack.map { lastReplyTime <= $0 + .seconds(1) } ?? false
-        lastReplyTime = world.now
-        if microseconds <= lastMicroseconds, !isSetBack {
+        if microseconds <= lastMicroseconds {
             world.violate(
                 "a script saw TIME \(microseconds) µs, and an earlier one \(lastMicroseconds) µs")
         }

@@ -111,9 +111,7 @@ struct WorkloadCommand: ParsableCommand {
             try checkDatabaseZero(of: run) { input.isSettled() }
             try run.work(meanPause: .milliseconds(pause.milliseconds)) { input.isSettled() }
             try run.settle()
-            var bound = Self.expiryBound
-            if run.hasClockCorrection() { bound.correctedAt = 0 }
-            return try WorkloadVerdict(run, bound: bound)
+            return try WorkloadVerdict(run, bound: Self.expiryBound)
         } catch let error as SystemError {
             throw CommandFailure(.unavailable, error.description)
         }
