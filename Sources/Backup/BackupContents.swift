@@ -100,13 +100,13 @@ enum BackupContents {
     ///
     /// - Parameters:
     ///   - input: The backup.
-    ///   - ttlExtension: Is applied to the pieces.
+    ///   - deadlineShift: Is applied to the pieces.
     ///   - begin: Is given the header.
     ///   - visit: Is given every key, large ones piece by piece.
     /// - Returns: What the file holds.
     /// - Throws: ``BackupFailure``, or whatever `visit` throws.
     static func read(
-        _ input: BackupInput, extending ttlExtension: TTLExtension? = nil,
+        _ input: BackupInput, shifting deadlineShift: DeadlineShift? = nil,
         begin: (BackupHeader) -> Void = { _ in },
         visit: (SnapshotPieces.Piece, DatabaseID) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> BackupSummary {
@@ -122,7 +122,7 @@ enum BackupContents {
                 switch part {
                 case .shard(let found):
                     summary.shards.append(found)
-                    shard = ShardReader(found, extending: ttlExtension)
+                    shard = ShardReader(found, shifting: deadlineShift)
                     continue
                 case .end(let shardCount) where shardCount == summary.shards.count: continue
                 case .header, .snapshot, .end: break
@@ -146,7 +146,7 @@ enum BackupContents {
 /// Reads the snapshot of one shard.
 struct ShardReader {
     private let shard: BackupShard
-    private let ttlExtension: TTLExtension?
+    private var deadlineShift: DeadlineShift?
     private var blocks: SnapshotBlocks
     private var databases = SortedMap<DatabaseID, SnapshotPieces>()
     /// The first block holds what belongs to no key.
@@ -154,16 +154,17 @@ struct ShardReader {
     /// Those of the first block, until they are taken.
     var scripts: ScriptStore?
 
-    init(_ shard: BackupShard, extending ttlExtension: TTLExtension? = nil) {
-        self.ttlExtension = ttlExtension
+    init(_ shard: BackupShard, shifting deadlineShift: DeadlineShift? = nil) {
+        self.deadlineShift = deadlineShift
         self.shard = shard
         blocks = SnapshotBlocks(index: shard.index)
     }
 
     var isComplete: Bool { blocks.isComplete }
 
+    /// `begin` is given the shard's correction before any key.
     mutating func take(
-        _ bytes: [UInt8],
+        _ bytes: [UInt8], begin: (ClockCorrection) -> Void = { _ in },
         _ visit: (SnapshotPieces.Piece, DatabaseID) throws(BackupFailure) -> Void
     ) throws(BackupFailure) {
         blocks.append(bytes[...])
@@ -186,10 +187,12 @@ struct ShardReader {
                 }
             } else {
                 guard
-                    let found = try? ShardHead.scripts(
+                    let found = try? ShardHead.read(
                         in: blocks.pending, at: block, featureVersion: blocks.featureVersion)
                 else { throw corrupt("first block") }
-                scripts = found
+                scripts = found.scripts
+                deadlineShift = deadlineShift?.ofShard(with: found.correction)
+                begin(found.correction)
             }
             isBehindFirstBlock = true
         }
@@ -207,7 +210,7 @@ struct ShardReader {
         of database: DatabaseID, in range: Range<Int>
     ) throws(BackupFailure) -> [SnapshotPieces.Piece] {
         do throws(DecodingFailure) {
-            return try databases[database, default: SnapshotPieces(extending: ttlExtension)].take(
+            return try databases[database, default: SnapshotPieces(shifting: deadlineShift)].take(
                 blocks.pending, in: range)
         } catch {
             throw corrupt(error.what)

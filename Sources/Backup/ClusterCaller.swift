@@ -44,6 +44,9 @@ final class ClusterCaller: ShardSource {
     private var isClosed = false
     private var isRefreshingRules = false
     private var failure: BackupFailure?
+    private var knownCorrection: ClockCorrection?
+    /// Marks the last part of each value. Must be set before the first write.
+    var lastWord = Array("LAST".utf8)
     /// When the bytes so far are within the limit.
     private var due = ContinuousClock.now
 
@@ -170,7 +173,8 @@ final class ClusterCaller: ShardSource {
     private func pipeline(to address: Address, hasTerms: Bool) -> WritePipeline {
         for pipeline in pipelines where pipeline.address == address { return pipeline }
         let pipeline = WritePipeline(
-            to: address, options: keepsExisting ? words("NX 0") : [], hasTerms: hasTerms)
+            to: address, options: [lastWord] + (keepsExisting ? words("NX 0") : []),
+            hasTerms: hasTerms)
         pipelines.append(pipeline)
         return pipeline
     }
@@ -376,6 +380,21 @@ final class ClusterCaller: ShardSource {
             return shard
         }
         return totals
+    }
+
+    /// What converts wall times for this cluster: the correction of the shard whose clock is the furthest ahead, so that nothing expires
+    /// early. It is asked for once, so that repeated readings of a file give equal keys.
+    func clockCorrection() throws(BackupFailure) -> ClockCorrection {
+        if let knownCorrection { return knownCorrection }
+        var latest = (lag: Int64.max, correction: ClockCorrection.none)
+        try forEachShard { slot throws(BackupFailure) in
+            let shard = try shardFacts(of: slot)
+            let lag = shard.correction.wallTime(of: shard.time) - shard.time
+            if lag < latest.lag { latest = (lag, lag == 0 ? .none : shard.correction) }
+            return shard
+        }
+        knownCorrection = latest.correction
+        return latest.correction
     }
 
     /// A parameter's effective value; `nil` if the cluster doesn't have it, or the user may not read it.

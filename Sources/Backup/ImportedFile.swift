@@ -105,6 +105,8 @@ final class ImportedFile {
     private var chunkByteCount = 1 << 20
     /// Larger values are split into several records, as in a snapshot. A record must fit into one write.
     var recordByteLimit = 16 << 10
+    /// Converts the file's deadlines to the clock of the cluster that gets the keys.
+    var correction = ClockCorrection.none
     /// Whether the commands of an AOF may follow.
     var isPreamble = false
     /// Where the last reading has ended.
@@ -189,6 +191,7 @@ final class ImportedFile {
         let secret = UInt64.random(in: 0...UInt64.max)
         while true {
             var keyspace = Keyspace(hashSecret: secret, isWhole: true)
+            keyspace.clockCorrection = correction
             let item = try reading { () throws(RDBFile.Failure) in
                 try reader.next(into: &keyspace, now: now)
             }

@@ -83,6 +83,7 @@ package final class Importer {
                 "the cluster has \(keysText(keyCount)) already, in its numbered databases or the sharded keyspace: "
                     + "--replace overwrites keys that are also in the file and keeps the others")
         }
+        file.correction = try caller.clockCorrection()
         let summary = try file.check(zero: zero, now: now) { self.report(.checking(percent: $0)) }
         if summary.rows.hasCollections {
             try caller.checkCollections(else: "nothing was imported: the file")

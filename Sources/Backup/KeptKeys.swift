@@ -33,7 +33,7 @@ package struct KeptKeys: Sendable {
     /// Reads the backup again for the types of the `existing` keys, and copies their old versions if the plan says so.
     init(
         _ existing: [BackupSummary.Key: RestoreResult], in input: BackupInput,
-        extending ttlExtension: TTLExtension?, _ options: Restorer.Options,
+        shifting deadlineShift: DeadlineShift?, _ options: Restorer.Options,
         _ receipts: ReceiptBook?,
         _ writer: KeyWriter, _ caller: ClusterCaller
     ) throws(BackupFailure) {
@@ -44,7 +44,7 @@ package struct KeptKeys: Sendable {
         var streams: [DatabaseID: [ShardedStreamOrigin: DatabaseID]] = [:]
         // For each database, whether the large value whose pieces come is copied.
         var isCopying: [DatabaseID: Bool] = [:]
-        _ = try BackupContents.read(input, extending: ttlExtension) {
+        _ = try BackupContents.read(input, shifting: deadlineShift) {
             piece, source throws(BackupFailure) in
             let key = BackupSummary.Key(database: options.target(of: source), name: piece.key)
             guard let result = existing[key], !PartitionKey.isOne(piece.key.span) else { return }
@@ -71,7 +71,7 @@ package struct KeptKeys: Sendable {
                 terms: receipts?.terms(for: renamed, in: source, .copy))
         }
         if !streams.isEmpty {
-            _ = try BackupContents.read(input, extending: ttlExtension) {
+            _ = try BackupContents.read(input, shifting: deadlineShift) {
                 piece, source throws(BackupFailure) in
                 guard let stream = KeySelection.stream(of: piece),
                     !KeySelection.isStreamName(piece),

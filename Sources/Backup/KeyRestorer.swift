@@ -46,7 +46,7 @@ struct KeyRestorer {
 
     /// `enforcesQuota`: the backup's quota of database 0 applies meanwhile, which an error then mentions.
     mutating func run(
-        _ input: BackupInput, extending ttlExtension: TTLExtension?, enforcesQuota: Bool
+        _ input: BackupInput, shifting deadlineShift: DeadlineShift?, enforcesQuota: Bool
     )
         throws(BackupFailure)
     {
@@ -60,7 +60,7 @@ struct KeyRestorer {
         }
         let replaced = try explaining("The restore is not complete. \(consequence)") {
             () throws(BackupFailure) in
-            try writeAll(of: input, extending: ttlExtension)
+            try writeAll(of: input, shifting: deadlineShift)
         }
         guard replaced.isEmpty else {
             throw .unavailable(
@@ -72,7 +72,7 @@ struct KeyRestorer {
     }
 
     /// Returns the quoted names of the sharded streams that clients replaced before their partitions were written.
-    private mutating func writeAll(of input: BackupInput, extending ttlExtension: TTLExtension?)
+    private mutating func writeAll(of input: BackupInput, shifting deadlineShift: DeadlineShift?)
         throws(BackupFailure) -> [String]
     {
         var claimed: [(SnapshotPieces.Piece, DatabaseID)] = []
@@ -84,7 +84,7 @@ struct KeyRestorer {
         for pass in Pass.all(
             besideClients: caller.keepsExisting, hasShardedStreams: selection.hasShardedStreams)
         {
-            _ = try BackupContents.read(input, extending: ttlExtension) {
+            _ = try BackupContents.read(input, shifting: deadlineShift) {
                 piece, database throws(BackupFailure) in
                 guard pass.takes(piece) else { return }
                 guard pass == .streamNames else { return try write(piece, of: database) }

@@ -52,7 +52,7 @@ struct MemoryCheck {
     }
 
     func run(
-        _ input: BackupInput, extending ttlExtension: TTLExtension?, _ receipts: ReceiptBook?,
+        _ input: BackupInput, shifting deadlineShift: DeadlineShift?, _ receipts: ReceiptBook?,
         now: Int64
     )
         throws(BackupFailure)
@@ -61,14 +61,14 @@ struct MemoryCheck {
             backup.shards.reduce(0) { $0 + $1.byteCount } * Self.mostExpansion
             + backup.keyCount * Self.mostKeyByteCount
         guard nodes.contains(where: { $0.usedByteCount + most > $0.limit }) else { return }
-        var worst = try shortage(input, ttlExtension, now: now) { _, _ in true }
+        var worst = try shortage(input, deadlineShift, now: now) { _, _ in true }
         if worst != nil, options.existing == .keep, !wouldEvict {
             // Only now, because it takes a snapshot of every shard.
             guard let held = try? HeldKeys(caller, visit: { _, _ in }, report: { _ in }),
                 let restored = try? receipts?.restoredQueues(
                     in: input, selection, options, caller, onlyMoved: false) ?? []
             else { return }
-            worst = try shortage(input, ttlExtension, now: now) { piece, database in
+            worst = try shortage(input, deadlineShift, now: now) { piece, database in
                 // A sharded stream's partitions are omitted if its name is taken.
                 guard KeySelection.stream(of: piece) == nil,
                     !restored.contains(BackupSummary.Key(database: database, name: piece.key))
@@ -97,12 +97,12 @@ struct MemoryCheck {
 
     /// The node that lacks the most memory, and the bytes that it would get.
     private func shortage(
-        _ input: BackupInput, _ ttlExtension: TTLExtension?, now: Int64,
+        _ input: BackupInput, _ deadlineShift: DeadlineShift?, now: Int64,
         isWritten: (SnapshotPieces.Piece, DatabaseID) -> Bool
     ) throws(BackupFailure) -> (node: Node, needed: Int)? {
         let meter = MemoryMeter(try compactLimits(), now: now)
         var bySlot = [Int](repeating: 0, count: SlotID.count)
-        _ = try BackupContents.read(input, extending: ttlExtension) {
+        _ = try BackupContents.read(input, shifting: deadlineShift) {
             piece, source throws(BackupFailure) in
             let database = options.target(of: source)
             guard piece.type != .lock, piece.type != .index, selection.contains(piece, in: source),

@@ -99,12 +99,18 @@ package enum Restorer {
         let (hadKeys, now) = try checkTarget(caller, facts, for: checked, selection, options)
         let receipts = try takesTerms(caller, options) ? ReceiptBook(checked.header) : nil
         // One amount for all shards, so that a sharded stream's partitions still expire together.
-        let ttlExtension =
-            options.extendsTTLs
-            ? TTLExtension(from: checked.shards.map(\.time).min() ?? now, to: now) : nil
+        var deadlineShift: DeadlineShift?
+        if options.extendsTTLs {
+            deadlineShift = DeadlineShift(from: checked.shards.map(\.time).min() ?? now, to: now)
+        } else if facts.id != checked.header.clusterID {
+            deadlineShift = .convert(from: .none, to: try caller.clockCorrection())
+        }
+        if facts.id != checked.header.clusterID, try accepts("FOREIGN NX 0", caller) {
+            caller.lastWord = Array("FOREIGN".utf8)
+        }
         if options.checksMemory {
             try MemoryCheck(caller, checked, options, selection, hasKeys: hadKeys)?
-                .run(input, extending: ttlExtension, receipts, now: now)
+                .run(input, shifting: deadlineShift, receipts, now: now)
         }
         willBegin(checked)
         // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
@@ -146,7 +152,7 @@ package enum Restorer {
             caller: caller, writer: writer, options: options, selection: selection,
             tooLarge: checked.tooLarge, dropsTokens: dropsTokens, receipts: receipts, report: report
         )
-        try keys.run(input, extending: ttlExtension, enforcesQuota: suspension.enforcesQuota)
+        try keys.run(input, shifting: deadlineShift, enforcesQuota: suspension.enforcesQuota)
         let skipped = caller.takeSkipped(next: SkippedKeys(namingExpired: true))
         let writtenCount = writer.progress.keyCount - skipped.count
         var existing = skipped.existing
@@ -155,7 +161,7 @@ package enum Restorer {
             "The missing keys are restored, but not all copies. Fix the cause, and run the same command again."
         ) { () throws(BackupFailure) in
             try KeptKeys(
-                existing, in: input, extending: ttlExtension, options, receipts, writer,
+                existing, in: input, shifting: deadlineShift, options, receipts, writer,
                 caller)
         }
         let evicted = try caller.evictedKeyCounts().reduce(0) {

@@ -1,4 +1,5 @@
 import Client
+import Keyspace
 import Primitives
 import RESP
 
@@ -11,10 +12,19 @@ struct ShardFacts {
     var slots: [ClosedRange<Int>]
     /// `nil` if the shard has never had spread rules.
     var token: LoanToken?
+    var correction = ClockCorrection.none
 
     /// Reads a reply to `BACKUP.SHARD`.
     init(_ reply: Reply, of slot: SlotID) throws(BackupFailure) {
-        guard let parts = reply.elements, [5, 7].contains(parts.count),
+        var elements = reply.elements
+        if case .bulk(let bytes)? = elements?.last {
+            var reader = ByteReader(bytes)
+            if let found = try? ClockCorrection(reading: &reader) {
+                correction = found
+                elements?.removeLast()
+            }
+        }
+        guard let parts = elements, [5, 7].contains(parts.count),
             let group = parts[0].number.flatMap(UInt32.init(exactly:)),
             let index = parts[1].number, let time = parts[2].number, let keys = parts[3].number,
             let bounds = parts[4].elements?.compactMap(\.number), bounds.count.isMultiple(of: 2),

@@ -34,16 +34,16 @@ final class WritePipeline {
     private var requests: [(offset: Int, slot: SlotID)] = []
     private(set) var payloadByteCount = 0
 
-    /// `options` end each request, or are followed by its terms.
+    /// `options` follow the records of each request, and its terms follow them.
     init(to address: Address, options: [[UInt8]], hasTerms: Bool) {
         self.address = address
         heads = DatabaseID.all.map { database in
             var head: [UInt8] = []
-            head.append(header: "*", Int64(6 + options.count + (hasTerms ? 3 : 0)))
+            head.append(header: "*", Int64(5 + options.count + (hasTerms ? 3 : 0)))
             for word in Self.beginning(for: database) { head.append(bulk: word.span) }
             return head
         }
-        for word in words("LAST") + options { tail.append(bulk: word.span) }
+        for word in options { tail.append(bulk: word.span) }
     }
 
     /// The words before the key.

@@ -13,7 +13,7 @@ extension RaftGroup {
             survivors.isEmpty
             ? configurations.hasVote(replica, after: commitIndex) : electorate.hasVote(replica)
         guard mayWin else { return }
-        amnesia?.tick(now: now.boot)
+        updateVoteMarks(now: now)
         becomeFollower(term, leader: nil, now: now, into: &effects)
         role = .preCandidate
         ballots = [ownBallot(now)]
@@ -141,6 +141,11 @@ extension RaftGroup {
         return role == .leader || isAsleep || (now.boot < deadline && !isSoleVoter)
     }
 
+    private mutating func updateVoteMarks(now: Moment) {
+        amnesia?.tick(now: now.boot)
+        if let votesMarkedUntil, now.boot >= votesMarkedUntil { self.votesMarkedUntil = nil }
+    }
+
     private func isUpToDate(_ request: RaftMessage.VoteRequest) -> Bool {
         (request.lastTerm, request.lastIndex) >= (log.lastTerm, log.lastIndex)
     }
@@ -171,7 +176,7 @@ extension RaftGroup {
         into effects: inout [RaftEffect]
     ) {
         if message.term > term, refusesElections(now: now) { return }
-        amnesia?.tick(now: now.boot)
+        updateVoteMarks(now: now)
         let isGranted = message.term > term && isUpToDate(request)
         let body = RaftMessage.Body.preVoteResponse(answer(request, isGranted: isGranted, now: now))
         durability.send(
@@ -299,7 +304,7 @@ extension RaftGroup {
     private mutating func becomeLeader(now: Moment, into effects: inout [RaftEffect]) {
         role = .leader
         leader = member
-        earlyElection = nil
+        (earlyElection, votesMarkedUntil) = (nil, nil)
         postponedElectionCount = 0
         hasSleptSinceStamp = false
         var reports = ballots.filter(\.isGranted).map { $0.clock(at: now.boot) }

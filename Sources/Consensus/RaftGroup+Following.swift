@@ -31,7 +31,7 @@ extension RaftGroup {
         if !survivors.isEmpty { survivors = [] }
         resetElectionDeadline(now)
         postponedElectionCount = 0
-        earlyElection = nil
+        (earlyElection, votesMarkedUntil) = (nil, nil)
         refusalDeadline = max(
             refusalDeadline, now.boot.advanced(milliseconds: settings.electionMilliseconds))
         switch message.body {
@@ -229,8 +229,14 @@ extension RaftGroup {
             nonce: 0)
     }
 
-    /// The host has learned that the replica was not rolled back.
-    package mutating func confirmData() {
+    /// A peer has confirmed that the replica was not rolled back by more than a moment.
+    ///
+    /// That moment may hold acknowledged entries. With `awaitsVoters`, the replica therefore marks its votes until it hears a leader,
+    /// or until a running voter with a longer log has had time to win.
+    package mutating func confirmData(awaitsVoters: Bool, now: Moment) {
+        if awaitsVoters, isUnconfirmed, !isSoleVoter {
+            votesMarkedUntil = now.boot.advanced(milliseconds: settings.vouchedMilliseconds)
+        }
         if amnesia?.isOnlyUnconfirmed == true { amnesia = nil } else { amnesia?.confirm() }
     }
 

@@ -24,7 +24,7 @@ package struct RaftGroup: Sendable {
         package var isAmnesiac: Bool
         /// The same for periodic entries alone.
         package var mayLackPeriodicEntries: Bool
-        /// The replica is amnesiac until ``RaftGroup/confirmData()``.
+        /// The replica is amnesiac until ``RaftGroup/confirmData(awaitsVoters:now:)``.
         package var isUnconfirmed: Bool
 
         package init(
@@ -84,6 +84,8 @@ package struct RaftGroup: Sendable {
     var promisedUntil: Instant
     var earlyElection: EarlyElection?
     var amnesia: Amnesia?
+    /// See ``confirmData(awaitsVoters:now:)``.
+    var votesMarkedUntil: Instant?
     /// Elections that this replica has left to others since it last heard of a leader.
     var postponedElectionCount = 0
     /// Whether another follower would make a better leader, by its zone or its round trips. This replica then campaigns late.
@@ -216,7 +218,7 @@ package struct RaftGroup: Sendable {
     package var isAmnesiac: Bool { amnesia != nil }
     package var isUnconfirmed: Bool { amnesia?.isUnconfirmed == true }
     /// Whether its vote counts only if all voters agree.
-    package var marksVotes: Bool { amnesia?.marksVotes == true }
+    package var marksVotes: Bool { amnesia?.marksVotes == true || votesMarkedUntil != nil }
     package var hasCommittedOwnTerm: Bool { role == .leader && commitIndex >= readFloor }
     /// Whether no leader has been heard for an election timeout and `milliseconds` more.
     package func hasMissedLeader(for milliseconds: Int, now: Moment) -> Bool {
@@ -256,6 +258,9 @@ package struct RaftGroup: Sendable {
 
     /// The shard clock at present, in milliseconds since the epoch; never below the log's stamps.
     package func stamp(now: Moment) -> Int64 { max(clock.stamp(now: now), log.lastStamp) }
+
+    /// See ``ShardClock/wallError``.
+    package mutating func setWallError(_ milliseconds: Int64) { clock.wallError = milliseconds }
 
     /// What to write to disk so that the shard clock outlives a restart.
     package func persistedClock(now: Moment) -> PersistedClock? { clock.persisted(now: now) }

@@ -26,6 +26,8 @@ package struct RaftSettings: Sendable {
     package var postponedElectionLimit = 4
     /// How long after its start a replica that may lack periodic entries needs all voters for an election.
     package var periodicAmnesiaMilliseconds = 5000
+    /// How long a replica that a peer has vouched for needs all voters for an election: enough for several attempts.
+    var vouchedMilliseconds: Int { 8 * electionMilliseconds }
     /// A planted bug, for tests that must find it.
     package var fault: RaftFault?
 

@@ -2,7 +2,7 @@ import Primitives
 
 /// One shard's clock as a replica knows it, in milliseconds since the epoch.
 ///
-/// A leader's clock advances with the machine's boot time and is slewed towards wall time by at most one
+/// A leader's clock advances with the machine's boot time and is slewed towards the majority's wall time by at most one
 /// part in 200; it never jumps and never goes back.
 ///
 /// A follower's clock runs on from the last stamp that a leader sent. A newer leader's stamp counts even if
@@ -35,6 +35,8 @@ package struct ShardClock: Sendable {
     private var correction: Int64 = 0
     private let bootID: UInt64
     package private(set) var isLeading = false
+    /// How many milliseconds this machine's wall clock is ahead of the wall time that the clock follows.
+    package var wallError: Int64 = 0
 
     /// - Parameters:
     ///   - recovered: What was on disk, if anything.
@@ -143,7 +145,8 @@ package struct ShardClock: Sendable {
     ///   - floor: The highest stamp in the leader's log; 0 when there is none.
     ///   - now: The present.
     package mutating func lead(from reports: [ClockReport], floor: Int64, now: Moment) {
-        let start = max(Self.start(from: reports, wallMilliseconds: now.wallMilliseconds), floor)
+        let wallMilliseconds = now.wallMilliseconds - wallError
+        let start = max(Self.start(from: reports, wallMilliseconds: wallMilliseconds), floor)
         var nanoseconds = start * Self.millisecond
         if observation == nil, !reports.contains(where: \.isRunning) {
             // As much time as has passed since this machine booted has passed since its last stamp.
@@ -186,7 +189,9 @@ package struct ShardClock: Sendable {
     // MARK: Reading
 
     private mutating func aimAtWallTime(_ now: Moment) {
-        correction = now.wallNanoseconds - anchor.nanoseconds
+        var wall = now
+        if wallError != 0 { wall.wallMilliseconds = max(0, now.wallMilliseconds - wallError) }
+        correction = wall.wallNanoseconds - anchor.nanoseconds
     }
 
     private func reading(at instant: Instant) -> Int64 {

@@ -34,6 +34,8 @@ package struct ClusterStatus: Equatable, Sendable {
     package var lastBackupTime: Int64?
     /// By ``DurabilityRules``, or all if any node is periodic.
     package var periodicDatabases = DatabaseMask()
+    /// How far this node's wall clock is from the median of its own and its peers'.
+    package var clockSkewMilliseconds: Int64 = 0
     /// The spread rules of database 0, once all keys have moved.
     package var spreadPrefixes: [String] = []
     /// The share of the hash slots that follow those rules; `nil` unless keys are moving.

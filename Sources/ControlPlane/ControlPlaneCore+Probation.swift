@@ -63,8 +63,9 @@ extension ControlPlaneCore {
 
     private mutating func continueProbation(now: Instant, into effects: inout [ControlPlaneEffect])
     {
+        let answerCount = rollbackGuard?.answerCount ?? 0
         if settings.startDoubt == .restart, rollbackGuard?.acceptVoucher(now: now) == true {
-            post(toEachLoop: .vouched, into: &effects)
+            post(toEachLoop: .vouched(hasSeveralPeers: answerCount > 1), into: &effects)
         }
         if let write = rollbackGuard?.takeWrite() {
             effects.append(.persistLiveness(offset: write.offset, write.bytes))
@@ -80,6 +81,7 @@ extension ControlPlaneCore {
         else { return }
         if isAnswer { report.isAsking = false }
         report.isWaiting = isWaitingOnProbation(now: now)
+        report.wallMilliseconds = max(0, majorityClock.wallMilliseconds(at: now))
         peers.send(.liveness(report), to: node, into: &effects)
     }
 

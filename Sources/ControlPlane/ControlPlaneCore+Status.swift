@@ -35,6 +35,7 @@ extension ControlPlaneCore {
             maxMemory: metadata.number(ofParameter: "maxmemory"),
             lastBackupTime: BackupRecord.time(in: metadata.parameters),
             periodicDatabases: periodicDatabases,
+            clockSkewMilliseconds: majorityClock.skewMilliseconds(among: peers.probed),
             spreadPrefixes: metadata.spreadRules.goal,
             spreadPercent: metadata.spreadRules.isChanging
                 ? metadata.spreadRules.percentDone : nil,
@@ -77,7 +78,7 @@ extension ControlPlaneCore {
         }
         all += seedWarnings.map { ClusterWarning(.seedConflict, $0) }
         all += refusalWarnings(now: now.boot)
-        all += probationWarnings(now: now.boot)
+        all += probationWarnings(now: now.boot) + clockWarnings
         all += laggingNodes.copies.map { node in
             ClusterWarning(
                 .copiedDataDirectory,

@@ -57,6 +57,7 @@ package struct ControlPlaneCore: ~Copyable {
     /// Set by the shell while it warns that the data directory is a copy which has not caught up.
     package var isOnCopyProbation = false
     var rollbackGuard: RollbackGuard?
+    var majorityClock: MajorityClock
     /// The event loops that are still on probation.
     var probationLoopCount: Int
     var nextComparisonAt: Instant
@@ -123,6 +124,7 @@ package struct ControlPlaneCore: ~Copyable {
         rollbackGuard = settings.liveness.map {
             RollbackGuard(record: $0, isInDoubt: settings.startDoubt != nil)
         }
+        majorityClock = MajorityClock(now: now)
         probationLoopCount = settings.startDoubt == nil ? 0 : settings.loopCount
         process = processSeed
         startedAt = now.boot
@@ -195,6 +197,7 @@ package struct ControlPlaneCore: ~Copyable {
         watchMaster(now: now.boot, into: &effects)
         stopIfAbandoned(now: now.boot, into: &effects)
         countMinutes(now: now, into: &effects)
+        watchClocks(now: now, into: &effects)
         watchLiveness(now: now, into: &effects)
         settleConflict(now: now.boot, into: &effects)
     }
@@ -297,7 +300,9 @@ package struct ControlPlaneCore: ~Copyable {
         case .removed: stopAsRemoved(into: &effects)
         case .masterHeartbeat: masterWatch.heard(from: node)
         case .running(let start): learnRunning(start, of: node, now: now, into: &effects)
-        case .liveness(let report): receive(report, from: node, now: now.boot, into: &effects)
+        case .liveness(let report):
+            majorityClock.note(wallMilliseconds: report.wallMilliseconds, of: node, now: now)
+            receive(report, from: node, now: now.boot, into: &effects)
         case .question(let number): peers.send(.answer(number), to: node, into: &effects)
         case .answer(let number): slowNodes.answered(number, by: node, now: now.boot)
         case .condition(
@@ -382,7 +387,8 @@ package struct ControlPlaneCore: ~Copyable {
             .leaderHints, .absentNodes, .proximity, .loopPorts, .cluster, .standing,
             .continueApplying,
             .continueInBackground,
-            .parametersChanged, .parametersRefused, .isolation, .vouched, .usersAreCurrent:
+            .parametersChanged, .parametersRefused, .isolation, .vouched, .usersAreCurrent,
+            .clockError:
             preconditionFailure("a loop posted \(message) to the home")
         }
         leadMetadata(now: now.boot, into: &effects)

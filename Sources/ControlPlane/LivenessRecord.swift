@@ -34,6 +34,8 @@ package struct LivenessReport: Equatable, Sendable {
     package var isAsking = false
     /// Whether the sender's probation has kept a group without a leader for a while.
     package var isWaiting = false
+    /// The sender's wall clock, for the ``MajorityClock``.
+    package var wallMilliseconds: Int64 = 0
 
     package init(own: LivenessMark?, remembered: LivenessMark?) {
         (self.own, self.remembered) = (own, remembered)
@@ -43,6 +45,7 @@ package struct LivenessReport: Equatable, Sendable {
         LivenessMark.encode(own, into: &bytes)
         LivenessMark.encode(remembered, into: &bytes)
         bytes.append((isAsking ? 1 : 0) | (isWaiting ? 2 : 0))
+        bytes.append(littleEndian: wallMilliseconds)
     }
 
     init(reading reader: inout ByteReader) throws(DecodingFailure) {
@@ -50,6 +53,7 @@ package struct LivenessReport: Equatable, Sendable {
         remembered = try LivenessMark.read(&reader)
         let flags = try reader.read(UInt8.self, "liveness flags")
         (isAsking, isWaiting) = (flags & 1 != 0, flags & 2 != 0)
+        wallMilliseconds = try reader.readStamp("wall clock")
     }
 }
 

@@ -14,6 +14,7 @@ package enum ProblemCode: String, Sendable {
     case outdatedRelease = "outdated-release"
     case outdatedProxy = "outdated-proxy"
     case mixedDurability = "mixed-durability"
+    case clockSkew = "clock-skew"
 
     // Availability
     case noFaultTolerance = "no-fault-tolerance"

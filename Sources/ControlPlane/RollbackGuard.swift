@@ -5,8 +5,8 @@ import Primitives
 /// A peer vouches if it last heard the node at about the mark that the directory holds: the node then stopped there, or lost contact with
 /// the peer just then. See docs/internals/membership.md, Stale data directories.
 ///
-/// Invariants: only a durable mark is reported, so no peer remembers a later one than an intact directory holds. The mark neither rises nor
-/// is reported while the directory is in doubt. At most one write is under way.
+/// Invariants: a mark is reported only after its write, so no peer remembers a later one than an intact, writable directory holds. The mark
+/// neither rises nor is reported while the directory is in doubt. At most one write is under way.
 package struct RollbackGuard: Sendable {
     static let beatMilliseconds = 300
     /// The beats that a peer's record may lack after both have crashed: one in flight, those until its next write, and the node's last.
@@ -55,7 +55,7 @@ package struct RollbackGuard: Sendable {
 
     private var record: LivenessRecord
     private var doubt: Doubt?
-    private var durable: LivenessMark?
+    private var reported: LivenessMark?
     private var write = Write.idle
     private var isDirty = false
     /// A new era can't wait for the next beat: until it is stored, no peer can vouch for it.
@@ -69,9 +69,11 @@ package struct RollbackGuard: Sendable {
     }
 
     var isInDoubt: Bool { doubt != nil }
+    /// How many peers have judged the directory that is in doubt.
+    var answerCount: Int { doubt?.verdicts.count ?? 0 }
 
     func report(for peer: NodeID) -> LivenessReport {
-        var report = LivenessReport(own: durable, remembered: record.peers[peer])
+        var report = LivenessReport(own: reported, remembered: record.peers[peer])
         report.isAsking = isInDoubt
         return report
     }
@@ -164,14 +166,14 @@ package struct RollbackGuard: Sendable {
         return record.nextWrite(isRetry: isRetry)
     }
 
+    /// A mark that could not be stored is reported too. Peers then object after a restart, instead of vouching for every snapshot
+    /// that was taken since the last successful write.
+    ///
     /// - Returns: Whether there is a new mark to report.
     mutating func written(isDurable: Bool) -> Bool {
         guard case .running(let mark) = write else { preconditionFailure("no write is under way") }
         write = isDurable ? .idle : .failed
-        guard isDurable else {
-            isDirty = true
-            return false
-        }
-        return exchange(&durable, with: mark) != mark
+        if !isDurable { isDirty = true }
+        return exchange(&reported, with: mark) != mark
     }
 }

@@ -61,7 +61,8 @@ extension Keyspace {
     /// - Returns: `nil` if the earlier parts are missing.
     package mutating func restoreIfAbsent(
         _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, in slot: SlotID,
-        transfer: Int64, terms: RestoreTerms? = nil, now: Int64, featureVersion: UInt16
+        transfer: Int64, terms: RestoreTerms? = nil, isForeign: Bool = false, now: Int64,
+        featureVersion: UInt16
     ) throws(DecodingFailure) -> RestoreResult? {
         let stagingKey = StagingKey.name(in: slot, transfer: transfer)
         var staged = locate(stagingKey.span, now: now)
@@ -91,6 +92,7 @@ extension Keyspace {
         case .last(let value): entry = try finish(value, of: key, byteCount: offset + records.count)
         }
         remove(&staged)
+        if isForeign, entry.type == .stream { entry.stream.adopt(clockCorrection) }
         let result = admit(entry, as: key, mode, now: now, featureVersion: featureVersion)
         if [.written, .merged, .mergedIntoQueue].contains(result) {
             receipt?.write(mode, in: &self, now: now)

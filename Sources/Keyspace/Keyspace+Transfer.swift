@@ -180,6 +180,7 @@ extension Keyspace {
             }
             entry.stream.parts.value.findGroupsDue()
         }
+        if entry.type == .stream { entry.stream.rebaseClock(by: clock) }
         entry.deadline = clock.convert(header.deadline)
         var place = locate(key, now: clock.targetTime)
         put(entry, at: &place)

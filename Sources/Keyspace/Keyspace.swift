@@ -47,6 +47,8 @@ package struct Keyspace: ~Copyable {
 
     /// What each key gets that is made or changed: the low 32 bits of the index that the present entry of the log has.
     package var version: UInt32 = 0
+    /// The shard's, which gives it to each of its databases.
+    package var clockCorrection = ClockCorrection.none
     /// Keys that have come with a snapshot count as used at this time.
     package var snapshotTime: Int64 = 0
     /// How fast the uses of keys are forgotten.

@@ -41,13 +41,15 @@ package struct SnapshotPieces: Sendable {
     /// Whether the last record has come.
     package private(set) var isComplete = false
 
-    private let ttlExtension: TTLExtension?
-    /// The extended deadlines of the current record, with their offsets.
+    private let deadlineShift: DeadlineShift?
+    /// The shifted deadlines of the current record, with their offsets.
     private var deadlines: [(offset: Int, time: Int64)] = []
     /// Whether the next part of bytes begins with a member's deadline.
     private var expectsDeadline = false
 
-    package init(extending ttlExtension: TTLExtension? = nil) { self.ttlExtension = ttlExtension }
+    package init(shifting deadlineShift: DeadlineShift? = nil) {
+        self.deadlineShift = deadlineShift
+    }
 
     /// Takes in records.
     ///
@@ -121,7 +123,7 @@ package struct SnapshotPieces: Sendable {
             isFirst: !value.head.isEmpty, isLast: isLast)
     }
 
-    /// Copies the current record, with its extended deadlines.
+    /// Copies the current record, with its shifted deadlines.
     private mutating func copy(_ record: ArraySlice<UInt8>) -> [UInt8] {
         var bytes = Array(record)
         while let (offset, time) = deadlines.popLast() {
@@ -138,7 +140,7 @@ package struct SnapshotPieces: Sendable {
     ) throws(DecodingFailure) {
         let offset = reader.offset
         let time = try reader.read(Int64.self, what)
-        if let ttlExtension, isTTL { deadlines.append((offset, ttlExtension.extend(time))) }
+        if let deadlineShift, isTTL { deadlines.append((offset, deadlineShift.apply(to: time))) }
     }
 
     private mutating func readKey(

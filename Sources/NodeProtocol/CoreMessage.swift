@@ -48,8 +48,11 @@ package enum CoreMessage: Sendable {
     case isolation(Isolation?)
     /// The metadata has caught up with its leader, for the first time since the start.
     case usersAreCurrent(ClusterMetadata)
-    /// A peer confirms that the data directory was not rolled back.
-    case vouched
+    /// A peer confirms that the data directory was not rolled back. With several running peers, a quorum might leave out the one
+    /// that has the latest writes.
+    case vouched(hasSeveralPeers: Bool)
+    /// How many milliseconds the node's wall clock is ahead of the majority's, whenever that changes; `nil`: no majority agrees.
+    case clockError(Int64?)
     /// The change that the loop asked for is made: the metadata has it from this epoch on. `count` is the reply, if not `OK`.
     case parametersChanged(ticket: UInt64, epoch: UInt64, count: Int?)
     /// The change was not made, or may not have been.

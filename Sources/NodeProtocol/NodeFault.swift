@@ -244,4 +244,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case dryRunUnconfirmed
     /// A forwarded request counts as confirmed without its sender's vote.
     case forwardedReadUnconfirmed
+    /// Absolute times don't follow a step of the nodes' clocks.
+    case clockStepIgnored
+    /// A leader goes by its own wall clock, whatever the majority's say.
+    case leaderClockTrusted
 }

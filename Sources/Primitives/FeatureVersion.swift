@@ -183,6 +183,8 @@ package enum FeatureVersion {
     package static let livenessReports: UInt16 = 17
     /// Nodes tell each other their `durability`.
     package static let reportedDurability: UInt16 = 17
+    /// Absolute times follow the nodes' wall clocks by a logged correction.
+    package static let clockCorrections: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -118,13 +118,13 @@ package struct RDBFile {
     /// Reads up to the next item.
     ///
     /// - Parameters:
-    ///   - keyspace: Gets the key, if the item is one.
+    ///   - keyspace: Gets the key, if the item is one. Its correction converts the deadlines.
     ///   - now: Keys and fields whose deadlines aren't later are left out.
     /// - Returns: `nil` at the end, when the checksum is right. It must not be called again then.
     /// - Throws: What is wrong with the file.
     package mutating func next(into keyspace: inout Keyspace, now: Int64) throws(Failure) -> Item? {
         while true {
-            if let keys = transcode(now: now) { return keys }
+            if keyspace.clockCorrection == .none, let keys = transcode(now: now) { return keys }
             let bytes = window.bytes
             var reader = RDBReader(bytes.span.extracting(droppingFirst: offset - window.offset))
             if reader.skip(if: Opcode.end.rawValue) {
@@ -243,6 +243,7 @@ package struct RDBFile {
         ofType byte: UInt8, _ reader: inout RDBReader, into keyspace: inout Keyspace, now: Int64
     ) throws(CommandError) -> Item {
         let name = try reader.string()
+        let deadline = keyspace.clockCorrection.stamp(of: deadline)
         let what: String
         if let foreign = try reader.skipForeignValue(type: byte, isValkeys: isValkeys) {
             what = foreign

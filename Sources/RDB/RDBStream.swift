@@ -63,8 +63,10 @@ struct RDBStream {
     }
 
     /// Fills an empty stream.
-    func fill(_ stream: inout Stream, _ strings: RDBStrings, now: Int64) throws(CommandError) {
-        try producers?.add(to: &stream, strings, now: now)
+    func fill(
+        _ stream: inout Stream, _ strings: RDBStrings, now: Int64, _ correction: ClockCorrection
+    ) throws(CommandError) {
+        try producers?.add(to: &stream, strings, now: now, correction)
         for entry in entries {
             var fields = StreamFields()
             for field in 0..<entry.fieldCount {
@@ -82,7 +84,7 @@ struct RDBStream {
                 strings[group.name], lastID: group.lastID,
                 entriesRead: hasCounts ? group.entriesRead : progress.addedCount(upTo: group.lastID)
             )
-            group.fill(&stream[group: number], strings)
+            group.fill(&stream[group: number], strings, correction)
         }
     }
 

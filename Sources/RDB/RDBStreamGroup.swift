@@ -55,13 +55,19 @@ struct RDBStreamGroup {
     var elementCount: Int { pending.count + consumers.count }
 
     /// Fills a new group, which numbers its consumers from 0 on.
-    func fill(_ group: inout StreamGroup, _ strings: RDBStrings) {
-        for (name, times) in consumers {
+    func fill(_ group: inout StreamGroup, _ strings: RDBStrings, _ correction: ClockCorrection) {
+        for (name, wall) in consumers {
+            let times = StreamConsumer(
+                seenTime: correction.positiveStamp(of: wall.seenTime),
+                activeTime: wall.activeTime.map(correction.positiveStamp))
             let number = group.addConsumer(strings[name], now: times.seenTime)
             group[consumer: number] = times
         }
         for index in returned { group.setPending(pending[index].id, pending[index].entry) }
-        for (id, entry, _) in pending where entry.consumer != nil { group.setPending(id, entry) }
+        for (id, var entry, _) in pending where entry.consumer != nil {
+            entry.deliveryTime = correction.positiveStamp(of: entry.deliveryTime)
+            group.setPending(id, entry)
+        }
     }
 
     private mutating func readConsumer(

@@ -36,10 +36,14 @@ struct RDBStreamProducers {
     var count: Int { kept.count }
 
     /// Adds those whose time isn't over to a stream that has none.
-    func add(to stream: inout Stream, _ strings: RDBStrings, now: Int64) throws(CommandError) {
+    func add(
+        to stream: inout Stream, _ strings: RDBStrings, now: Int64, _ correction: ClockCorrection
+    ) throws(CommandError) {
         if limits != stream.idempotence { stream.setIdempotence(limits) }
         guard addedCount > 0 else { return }
-        func time(of entry: StreamID) -> Int64 { min(Int64(clamping: entry.milliseconds), now) }
+        func time(of entry: StreamID) -> Int64 {
+            min(correction.stamp(of: Int64(clamping: entry.milliseconds)), now)
+        }
         let live = kept.filter { !limits.isOver(time(of: $0.entry), now: now) }
         stream.setProducerCounts(
             added: UInt64(addedCount - live.count), duplicates: UInt64(duplicateCount))

@@ -260,16 +260,18 @@ package struct RDBValue {
     package func store(
         as key: Span<UInt8>, at place: inout Place, deadline: Int64, in keyspace: inout Keyspace
     ) throws(CommandError) {
-        let now = place.now
+        let (now, correction) = (place.now, keyspace.clockCorrection)
         try keyspace.replaceValue(of: key, at: &place, deadline: deadline) {
             aside, place throws(CommandError) in
-            try build(key, at: &place, in: &aside, now: now)
+            try build(key, at: &place, in: &aside, now: now, correction)
         }
     }
 
     private func build(
-        _ key: Span<UInt8>, at place: inout Place, in keyspace: inout Keyspace, now: Int64
+        _ key: Span<UInt8>, at place: inout Place, in keyspace: inout Keyspace, now: Int64,
+        _ correction: ClockCorrection
     ) throws(CommandError) {
+        let deadlines = correction == .none ? deadlines : deadlines.map(correction.positiveStamp)
         switch layout {
         case .string:
             keyspace.setString(strings[0], of: key, at: &place, deadline: Keyspace.noDeadline)
@@ -314,7 +316,7 @@ package struct RDBValue {
         case .stream(let stream):
             keyspace.addStream(key, at: &place)
             let found = keyspace.findStream(at: place)
-            try stream.fill(&keyspace[found], strings, now: now)
+            try stream.fill(&keyspace[found], strings, now: now, correction)
         }
     }
 }

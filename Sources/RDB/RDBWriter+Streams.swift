@@ -17,7 +17,9 @@ extension RDBWriter {
     /// Writes a stream in the form of Redis 7.0, or of 8.8 if only that holds it.
     ///
     /// - Throws: When neither does, or it is too large.
-    package mutating func stream(_ stream: borrowing Stream, _ context: inout ExecutionContext)
+    package mutating func stream(
+        _ stream: borrowing Stream, _ correction: ClockCorrection, _ context: inout ExecutionContext
+    )
         throws(CommandError)
     {
         guard stream.scheduledCount == 0 else { throw .notDumpable("a stream's delayed entries") }
@@ -34,13 +36,16 @@ extension RDBWriter {
         let returned = (0..<stream.groupCount).map { Self.returnedIDs(of: stream[group: $0]) }
         let isPlain =
             !Self.hasProducerState(stream, now: context.now) && returned.allSatisfy { $0.isEmpty }
-        _ = self.stream(stream, in: isPlain ? .redis70 : .redis88, now: context.now)
+        _ = self.stream(stream, in: isPlain ? .redis70 : .redis88, now: context.now, correction)
     }
 
     /// Writes what `format` holds of a stream. Before Redis 8.8, each pending entry must have a consumer.
     ///
     /// - Returns: Whether all listpacks are portable (``ListpackWriter/isPortable``).
-    mutating func stream(_ stream: borrowing Stream, in format: RDBFormat, now: Int64) -> Bool {
+    mutating func stream(
+        _ stream: borrowing Stream, in format: RDBFormat, now: Int64,
+        _ correction: ClockCorrection = .none
+    ) -> Bool {
         type = format.streamType
         let nodes = Self.nodes(of: stream)
         var isPortable = true
@@ -54,7 +59,7 @@ extension RDBWriter {
         id(stream.greatestDeletedID)
         length(stream.addedCount)
         count(stream.groupCount)
-        for number in 0..<stream.groupCount { write(stream[group: number]) }
+        for number in 0..<stream.groupCount { write(stream[group: number], correction) }
         if type.includes(.streamWithProducers) { writeProducers(of: stream, now: now) }
         return isPortable
     }
@@ -132,7 +137,7 @@ extension RDBWriter {
         return ids
     }
 
-    private mutating func write(_ group: borrowing StreamGroup) {
+    private mutating func write(_ group: borrowing StreamGroup, _ correction: ClockCorrection) {
         let name = group.name
         string(name.span)
         id(group.lastID)
@@ -140,16 +145,16 @@ extension RDBWriter {
         count(group.pendingCount)
         group.forEachPending(in: .smallest ... .largest) { id, entry in
             rawID(id)
-            time(entry.deliveryTime)
+            time(correction.positiveWallTime(of: entry.deliveryTime))
             count(entry.deliveryCount)
             return true
         }
         count(group.consumerCount)
         group.forEachConsumer { number in
             string(group.consumerName(number))
-            time(group[consumer: number].seenTime)
+            time(correction.positiveWallTime(of: group[consumer: number].seenTime))
             if type.includes(.streamWithActiveTimes) {
-                time(group[consumer: number].activeTime ?? -1)
+                time(correction.positiveWallTime(of: group[consumer: number].activeTime ?? -1))
             }
             count(group.pendingCount(of: number))
             group.forEachPending(in: .smallest ... .largest, of: number) { id, _ in

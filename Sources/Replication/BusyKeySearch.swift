@@ -34,7 +34,7 @@ package struct BusyKeySearch {
             }
             guard let machine = shards[index].machine else { break }
             let end = machine.forEachListed(
-                in: id, from: start, budget: &budget, now: now.wallMilliseconds
+                in: id, from: start, budget: &budget, now: shards[index].stamp(now: now)
             ) { key, known in add(key, known, in: id, blockedClients: machine.blockedClients) }
             if let end { start = end } else { (database, start) = (database + 1, 0) }
         }

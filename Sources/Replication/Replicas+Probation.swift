@@ -39,9 +39,13 @@ extension Replicas {
     }
 
     /// A peer has seen the node's previous run end where its data directory says.
-    package mutating func acceptVoucher(using services: inout LoopServices) {
+    package mutating func acceptVoucher(
+        awaitsVoters: Bool, now: Moment, using services: inout LoopServices
+    ) {
         guard services.probation.mayEndByVoucher else { return }
-        for index in shards.indices { shards[index].raft.confirmData() }
+        for index in shards.indices {
+            shards[index].raft.confirmData(awaitsVoters: awaitsVoters, now: now)
+        }
         endProbation(using: &services)
     }
 

@@ -129,6 +129,7 @@ extension Replicas {
     private mutating func add(_ shard: consuming Shard, now: Moment) {
         shardIndexes[shard.group] = shards.endIndex
         shard.local.attach(shard.ownedMachine)
+        shard.raft.setWallError(clockWatch.wallError ?? 0)
         if shard.appliedIndex > .zero {
             shard.forgetHistory()
             shard.periodicTail.noteSnapshot()

@@ -495,8 +495,10 @@ extension Replicas {
     {
         let lastRead = shards[shard].machine?.lastReadScriptTime ?? 0
         guard shards[shard].open.scriptTime <= lastRead else { return }
+        let correction = shards[shard].machine?.clockCorrection ?? .none
         let present = ScriptClock.microseconds(
-            stamp: shards[shard].view.present, now: services.executor.present)
+            stamp: correction.wallTime(of: shards[shard].view.present),
+            now: services.executor.present)
         shards[shard].open.scriptTime = max(present, lastRead + 1)
         let bytes = ScriptClock.encode(shards[shard].open.scriptTime)
         appendCommand(bytes.span, at: .none, kind: .scriptTime, to: shard, using: &services)

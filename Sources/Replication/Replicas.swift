@@ -65,6 +65,7 @@ package struct Replicas: ~Copyable {
     package var wal: WriteAheadLog
     package internal(set) var diskQueue = DiskQueue()
     package var diskWatch: DiskWatch
+    var clockWatch = ClockWatch()
     package var memory = MemoryWatch()
     package var evictor = Evictor()
     package var writeGate = WriteGate() {
@@ -190,6 +191,7 @@ package struct Replicas: ~Copyable {
         refuseStuckBatches(using: &services)
         logSpreadRules(now: now, using: &services)
         logDurability(now: now, using: &services)
+        logClockCorrections(now: now, using: &services)
         proposeExpiry(now: now, using: &services)
         proposeStateChecks(now: now, using: &services)
         raiseFeatureVersions(now: now, using: &services)

@@ -25,7 +25,7 @@ extension ReplicatedState {
         let removed = removedKeys
         let hasMore =
             hasCounts || checksOwnership || !captureOutbox.isUnused || scriptClock.leadEnd != 0
-            || durability.epoch != 0 || !removed.isEmpty
+            || durability.epoch != 0 || !removed.isEmpty || clockCorrection != .none
         if !parts.isEmpty || !scripts.isEmpty || hasMore { parts.encode(into: &bytes) }
         if !scripts.isEmpty || hasMore { scripts.encode(into: &bytes, isFollowed: hasMore) }
         if checksOwnership {
@@ -44,6 +44,11 @@ extension ReplicatedState {
         if !removed.isEmpty {
             bytes.append(ShardHead.removedKeysMark)
             removed.encode(into: &bytes)
+        }
+        if clockCorrection != .none {
+            bytes.append(ShardHead.clockCorrectionMark)
+            clockCorrection.encode(into: &bytes)
+            bytes.append(littleEndian: scriptClock.settledAt)
         }
         if !captureOutbox.isUnused {
             bytes.append(ShardHead.capturesMark)
@@ -84,7 +89,9 @@ extension ReplicatedState {
             ^ scripts.stateHash
             ^ subscriberCounts.stateHash
         hash ^= outbox.stateHash ^ relayMarks.stateHash ^ captureOutbox.stateHash
-        hash ^= durability.stateHash
+        hash ^=
+            durability.stateHash ^ clockCorrection.stateHash
+            ^ UInt64(bitPattern: scriptClock.settledAt)
         if checksOwnership { hash ^= SplitMix64.mix(spreadRules.version << 16) ^ ledger.stateHash }
         if featureVersion != FeatureVersion.first {
             hash ^= SplitMix64.mix(~UInt64(featureVersion))

@@ -182,6 +182,7 @@ extension ReplicatedState {
         keyspace.replaceContents(with: &nothing)
         for database in numberedDatabases { database.empty(hashSecret: 0) }
         setRemovedKeys(RemovedKeysByDatabase())
+        restore(ClockCorrection.none)
     }
 
     // MARK: Derived fields

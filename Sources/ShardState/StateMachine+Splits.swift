@@ -80,7 +80,10 @@ extension StateMachine {
         )
         (child.scriptClock, child.relayMarks) = (scriptClock, relayMarks)
         child.durability = durability
-        for half in [self, child] { half.setRemovedKeys(removed.inherited(by: half.slots)) }
+        for half in [self, child] {
+            half.setRemovedKeys(removed.inherited(by: half.slots))
+            half.restore(clockCorrection)
+        }
         child.local?.memory.toldRoundCount = local?.memory.toldRoundCount ?? 0
         (child.isReady, child.mayHaveGarbage) = (true, true)
         child.noteHiddenKeys()

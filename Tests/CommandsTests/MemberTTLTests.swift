@@ -204,7 +204,7 @@ import Testing
         while !source.keyspace.continueSnapshot(byteBudget: 1000) {}
         let bytes = source.keyspace.takeSnapshotOutput()
         target.now += 9000
-        var pieces = SnapshotPieces(extending: TTLExtension(from: source.now, to: target.now))
+        var pieces = SnapshotPieces(shifting: DeadlineShift(from: source.now, to: target.now))
         let records = try pieces.take(bytes, in: 0..<bytes.count).flatMap(\.records)
         let key = Array("k".utf8)
         var place = target.keyspace.locate(key.span, now: target.now)

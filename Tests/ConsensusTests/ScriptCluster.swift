@@ -165,6 +165,15 @@ struct ScriptCluster {
             initial: initial, settings: settings, seed: UInt64(number))
     }
 
+    /// Restarts a replica without its last entry, and a peer vouches for it.
+    mutating func restartVouched(_ number: Int, awaitsVoters: Bool) {
+        replicas[number - 1].disk.entries.removeLast()
+        replicas[number - 1].disk.isUnconfirmed = true
+        restart(number)
+        let now = replicas[number - 1].now
+        replicas[number - 1].group?.confirmData(awaitsVoters: awaitsVoters, now: now)
+    }
+
     /// Starts a replica anew, with a log of entries of these terms.
     mutating func seed(_ number: Int, terms: [UInt64], term: UInt64) {
         let position = number - 1

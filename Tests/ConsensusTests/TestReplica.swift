@@ -8,6 +8,7 @@ struct TestDisk {
     var entries: [LogEntry] = []
     var clock: PersistedClock?
     var isAmnesiac = false
+    var isUnconfirmed = false
 
     /// Carries out a `persist` effect; any other has nothing to do with the disk.
     mutating func write(_ effect: RaftEffect) {
@@ -35,7 +36,7 @@ struct TestDisk {
     func recovered(_ initial: Configuration) -> RaftGroup.Recovered {
         RaftGroup.Recovered(
             hardState: hardState, snapshot: snapshot, initialConfiguration: initial,
-            entries: entries, clock: clock, isAmnesiac: isAmnesiac)
+            entries: entries, clock: clock, isAmnesiac: isAmnesiac, isUnconfirmed: isUnconfirmed)
     }
 }
 

@@ -384,7 +384,7 @@ final class ControlPlaneWorld {
         case .metadata, .groupStatus, .quarantines, .replicaDropped, .continueApplying,
             .continueInBackground,
             .loopPorts, .changeMetadata, .vouched, .probationEnded, .usersAreCurrent, .formerPeers,
-            .proximity,
+            .proximity, .clockError,
             .formerMetadata,
             .contradiction, .condition,
             .activity,

@@ -72,6 +72,16 @@ import Testing
         expect(node.report(for: Self.first).own?.count, equals: Self.stored.count + 2)
     }
 
+    @Test("gets no voucher for a file that it has failed to write") func unwritableFile() {
+        var node = Self.restarted(isInDoubt: false)
+        node.notePeerHeard()
+        _ = (node.beat(now: Self.at(0)), node.takeWrite())
+        let isNew = node.written(isDurable: false)
+        let remembered = node.report(for: Self.first).own
+        expect(isNew && remembered != nil)
+        expect(RollbackGuard.Verdict(on: Self.stored, remembered: remembered) == .objects)
+    }
+
     @Test("notices when its running process is behind a peer's memory") func restoredMemory() {
         var node = Self.restarted(isInDoubt: false)
         let isSound = node.receive(Self.remembering(101), from: Self.first, now: .zero)

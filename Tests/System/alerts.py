@@ -50,6 +50,7 @@ CASES: dict[str, dict[str, Value | Rise]] = {
     "MartletReplicaHalted": {'martlet_groups{state="halted"}': Value(0, 1)},
     "MartletReplicasDiffer": {"martlet_state_differences_total": Rise(0, 1)},
     "MartletLeadersChange": {"martlet_elections_won_total": Rise(0, 20)},
+    "MartletClockSkew": {"martlet_clock_skew_seconds": Value(1, 3600)},
     "MartletCertificateExpires": {"martlet_tls_certificate_days": Value(60, 13)},
     # An isolated node doesn't hear of new backups.
     "MartletBackupOverdue": {'martlet_last_backup_age_seconds{instance="a"}': Value(86_400, 100_000),

@@ -250,7 +250,8 @@ def same_schedule():
     def told(seed):
         return [(entry.name, entry.fault.target, entry.begin, entry.end) for entry in schedule.plan(seed, 300, NODES)]
     assert told(1) == told(1) != told(2)
-    assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove", "split", "zone", "flip-bit", "truncate", "lost-tail", "freeze"}
+    assert {name for name, *_ in told(1)} == set(FAULTS) - {"remove", "split", "zone", "flip-bit", "truncate", "lost-tail", "freeze",
+                                                            "clocks", "rollback"}
 
 
 def late_departure():

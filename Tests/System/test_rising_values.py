@@ -8,6 +8,7 @@ import time
 
 import harness
 import pytest
+from clocks import Clock
 from harness import wait_until
 from test_recovery import recover
 from test_spread import SETTINGS, client_of, connect, key_counts, martlet, spread
@@ -172,8 +173,17 @@ def test_time_rises_and_runs_when_a_key_changes_shards(way, lagging):
         assert all(client.eval(expire, 1, key) >= 5000 for key in keys)
 
 
-def test_the_lead_of_time_survives_a_restart_from_snapshots():
+def test_the_lead_of_time_survives_a_restart_from_snapshots(tmp_path):
+    def restart(number):
+        """The nodes' clocks disagree, so that no correction replaces the lead."""
+        with Clock(tmp_path / f"clock-{number}", 10 * number).applied():
+            nodes.restart(number)
+        nodes.wait_ready()
+
     with harness.cluster(3, SETTINGS[1:]) as nodes:
+        for number in (1, 2, 3):
+            restart(number)
+        nodes.wait_settled()
         nodes.hold_leaders()
         spread(nodes, "--add", "cache:")
         set_back_clock(nodes, 0)
@@ -186,8 +196,7 @@ def test_the_lead_of_time_survives_a_restart_from_snapshots():
         for number in (1, 2, 3):
             client_of(nodes, number).save()
             nodes.kill(number)
-            nodes.restart(number)
-            nodes.wait_ready()
+            restart(number)
         # Without a lead, TIME would have waited for the shard's clock by now.
         time.sleep(before / 1000)
         assert before / 2 < client_of(nodes).eval(lead, 0) < before

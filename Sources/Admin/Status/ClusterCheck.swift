@@ -55,11 +55,11 @@ package struct ClusterCheck {
     /// The first non-empty class of reasons, because the later ones mostly repeat it.
     private static func obstacles(in report: StatusReport) -> [String] {
         // Clusters of one or two nodes always have the first warning, so ``FaultTolerance`` decides instead. The second
-        // outlasts its cause by up to `journal.retention`, and the others depend on clients, not on replicas. None may block an upgrade.
+        // outlasts its cause by up to `journal.retention`, and the others depend on clients or clocks, not on replicas. None may block an upgrade.
         let tolerated: [String?] = [
             ProblemCode.noFaultTolerance.rawValue, ProblemCode.recoveryWindowShrunk.rawValue,
             ProblemCode.tooManyClients.rawValue, ProblemCode.spreadRefusals.rawValue,
-            ProblemCode.spreadStalled.rawValue,
+            ProblemCode.spreadStalled.rawValue, ProblemCode.clockSkew.rawValue,
             // These last until a rolling change is complete.
             ProblemCode.outdatedProxy.rawValue, ProblemCode.mixedDurability.rawValue,
         ]

@@ -348,6 +348,8 @@ extension StatusReport {
             case .nodeCatchingUp: "Wait for it before you stop another node."
             case .certificateExpiring, .certificateExpired:
                 "Replace its tls.cert-file and tls.key-file; they are reloaded within seconds."
+            case .clockSkew:
+                "Check NTP on that host. Absolute times follow the clocks on which most nodes agree."
             case .clientsPaused: "To end the pause early, send CLIENT UNPAUSE to any node."
             case .tooFewReplicas:
                 "Start the missing nodes, or lower it with CONFIG SET min-replicas-to-write."

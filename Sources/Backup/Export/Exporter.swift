@@ -2,6 +2,7 @@ import Client
 import Commands
 import EventLoop
 import Glibc
+import Keyspace
 import Primitives
 package import RDB
 import RESP
@@ -149,7 +150,8 @@ package final class Exporter {
     private func convertBackup(_ path: String) throws(BackupFailure) -> BackupSummary {
         // At the backup's own time, a format without field TTLs would revive fields that have expired since.
         converter.now = Int64(time(nil)) * 1000
-        return try BackupContents.read(BackupInput(path)) { piece, database throws(BackupFailure) in
+        return try BackupContents.read(BackupInput(path), shifting: .toWallTime) {
+            piece, database throws(BackupFailure) in
             try converter.take(piece, in: database)
             if converter.bufferedByteCount >= Self.bufferByteCount { try commit() }
         }
@@ -185,13 +187,16 @@ package final class Exporter {
     ) throws(BackupFailure) -> ShardFacts {
         let checkpoint = converter
         var reader: ShardReader?
+        var stamp: Int64 = 0
         let facts = try copier.run { part throws(BackupFailure) in
             if case .shard(let shard) = part {
-                (converter, reader) = (checkpoint, ShardReader(shard))
-                converter.now = shard.time
+                (converter, stamp) = (checkpoint, shard.time)
+                reader = ShardReader(shard, shifting: .toWallTime)
             }
             guard case .snapshot(let bytes) = part else { return }
-            try reader?.take(bytes) { piece, database throws(BackupFailure) in
+            try reader?.take(bytes) {
+                converter.now = $0.wallTime(of: stamp)
+            } _: { piece, database throws(BackupFailure) in
                 try converter.take(piece, in: database)
             }
             try flush()

@@ -52,14 +52,16 @@ struct DumpedKeys {
 
     /// Reads the keys; `name` begins an error, and `zero` is where database 0 goes. Those that have expired are read too.
     func read(
-        named name: String, zero: DatabaseID, _ visit: (ImportedKey) throws(BackupFailure) -> Void
+        named name: String, zero: DatabaseID, correction: ClockCorrection = .none,
+        _ visit: (ImportedKey) throws(BackupFailure) -> Void
     ) throws(BackupFailure) -> ImportSummary {
         let (product, digitCount) =
             version >= Self.firstValkeyVersion ? ("VALKEY", 3) : ("REDIS", 4)
         let header = product + ("000\(version)").suffix(digitCount)
         // A checksum of 0 says that none was made.
         let contents = Array(header.utf8) + records + [0xFF] + [UInt8](repeating: 0, count: 8)
-        return try ImportedFile(named: name, contents: contents)
-            .read(zero: zero, now: 0) { key, _ throws(BackupFailure) in try visit(key) }
+        let file = ImportedFile(named: name, contents: contents)
+        file.correction = correction
+        return try file.read(zero: zero, now: 0) { key, _ throws(BackupFailure) in try visit(key) }
     }
 }

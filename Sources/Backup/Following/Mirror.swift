@@ -87,6 +87,7 @@ final class Mirror {
         var comparison = Comparison()
         var names: [UInt64] = []
         for (source, file) in files {
+            file.correction = try caller.clockCorrection()
             let summary = try file.read(zero: zero, now: now) { key, percent in
                 names.append(Keyspace.fingerprint(ofName: key.name, in: key.database))
                 noteSize(key.byteCount, of: SourceKey(database: key.number, name: key.name))
@@ -237,7 +238,8 @@ final class Mirror {
         for (key, byteCount) in values.sizes { noteSize(byteCount, of: key) }
         var missing = Set(keys)
         let summary = try values.read(
-            named: "a value of \(source.server.access.address)", zero: zero
+            named: "a value of \(source.server.access.address)", zero: zero,
+            correction: try caller.clockCorrection()
         ) { key throws(BackupFailure) in
             missing.remove(SourceKey(database: key.number, name: key.name))
             try write(key)

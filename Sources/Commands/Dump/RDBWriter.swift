@@ -30,7 +30,8 @@ package struct RDBWriter {
     package mutating func collection(
         at place: borrowing Place, in keyspace: borrowing Keyspace, keepsMemberTTLs: Bool = true
     ) {
-        let earliest = keyspace.earliestMemberDeadline(at: place)
+        let correction = keyspace.clockCorrection
+        let earliest = correction.wallTime(of: keyspace.earliestMemberDeadline(at: place))
         type = place.type == .list ? .list : place.type == .set ? .set : .sortedSet
         if keepsMemberTTLs, earliest != Keyspace.noDeadline {
             type = .setWithDeadlines
@@ -40,7 +41,7 @@ package struct RDBWriter {
         count(elements.count)
         elements.forEach(at: elements.positions) { element, score in
             if type == .setWithDeadlines {
-                let deadline = elements.storedDeadline(of: element)
+                let deadline = correction.wallTime(of: elements.storedDeadline(of: element))
                 length(deadline == Keyspace.noDeadline ? 0 : UInt64(deadline - earliest) + 1)
             }
             string(element)
@@ -54,20 +55,23 @@ package struct RDBWriter {
         at place: borrowing Place, in keyspace: borrowing Keyspace,
         timedType: RDBType = .hashWithDeadlines
     ) {
-        let earliest = keyspace.earliestFieldDeadline(at: place)
+        let correction = keyspace.clockCorrection
+        let earliest = correction.wallTime(of: keyspace.earliestFieldDeadline(at: place))
         type = earliest == Keyspace.noDeadline ? .hash : timedType
         if type == .hashWithDeadlines { time(earliest) }
         count(keyspace.fieldCount(at: place))
         keyspace.forEachField(at: place) { name, value in
             if isTooLarge { return }
             if type == .hashWithDeadlines {
-                let deadline = keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline
+                let deadline = correction.wallTime(
+                    of: keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline)
                 length(deadline == Keyspace.noDeadline ? 0 : UInt64(deadline - earliest) + 1)
             }
             string(name)
             string(value)
             if type == .valkeyHashWithDeadlines {
-                let deadline = keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline
+                let deadline = correction.wallTime(
+                    of: keyspace.fieldDeadline(name, at: place) ?? Keyspace.noDeadline)
                 time(deadline == Keyspace.noDeadline ? -1 : deadline)
             }
         }

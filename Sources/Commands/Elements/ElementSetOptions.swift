@@ -1,3 +1,4 @@
+import Keyspace
 import Primitives
 import RESP
 
@@ -40,10 +41,12 @@ package struct ElementSetOptions {
     ///   - request: The request.
     ///   - command: Its command.
     ///   - now: The time from which times count.
+    ///   - correction: The shard's.
     ///   - featureVersion: The shard's feature version; only `HSETEX` depends on it.
     /// - Throws: The error to answer.
     package init(
         parsing request: borrowing Request, _ command: Command, now: Int64,
+        correction: ClockCorrection,
         featureVersion: UInt16 = FeatureVersion.first
     ) throws(CommandError) {
         self.command = command
@@ -52,7 +55,7 @@ package struct ElementSetOptions {
             if command.noun.isKeyword(request[index]) {
                 try takeElements(request, index)
                 index = first + count * command.stride
-            } else if try takeTime(request, index, now) {
+            } else if try takeTime(request, index, now, correction) {
                 index += 2
             } else if try takeWord(request[index]) {
                 index += 1
@@ -90,7 +93,7 @@ package struct ElementSetOptions {
     }
 
     private mutating func takeTime(
-        _ request: borrowing Request, _ index: Int, _ now: Int64
+        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection
     ) throws(CommandError) -> Bool {
         let word = request[index]
         let unit: Expiration.Unit
@@ -111,7 +114,7 @@ package struct ElementSetOptions {
         time = .deadline(
             try ElementExpiration.deadline(
                 request[index + 1], unit, isRelative: isRelative, command: command.rawValue,
-                now: now))
+                now: now, correction: correction))
         return true
     }
 

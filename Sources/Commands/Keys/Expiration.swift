@@ -1,3 +1,4 @@
+import Keyspace
 import RESP
 
 /// When a key is to end, as an argument says it.
@@ -34,23 +35,25 @@ package struct Expiration {
         }
     }
 
-    /// The deadline in milliseconds since the epoch, for commands that want a positive time.
+    /// The deadline on the shard's clock, for commands that want a positive time.
     package func deadline(
-        _ request: borrowing Request, command: String, now: Int64
+        _ request: borrowing Request, command: String, now: Int64, correction: ClockCorrection
     ) throws(CommandError) -> Int64 {
         let time = try request[argument].integerArgument()
         guard time > 0 else { throw .invalidExpireTime(command) }
-        return try Self.deadline(time, unit, isRelative, command: command, now: now)
+        return try Self.deadline(
+            time, unit, isRelative, command: command, now: now, correction: correction)
     }
 
-    /// `time` in milliseconds since the epoch; it may be in the past.
+    /// `time` on the shard's clock; it may be in the past.
     package static func deadline(
-        _ time: Int64, _ unit: Unit, _ isRelative: Bool, command: String, now: Int64
+        _ time: Int64, _ unit: Unit, _ isRelative: Bool, command: String, now: Int64,
+        correction: ClockCorrection
     ) throws(CommandError) -> Int64 {
         let (scaled, overflow) = time.multipliedReportingOverflow(by: unit == .seconds ? 1000 : 1)
         let (deadline, carry) = scaled.addingReportingOverflow(isRelative ? now : 0)
         guard !overflow, !carry else { throw .invalidExpireTime(command) }
         // The highest value stands for no deadline at all.
-        return min(deadline, .max - 1)
+        return min(isRelative ? deadline : correction.stamp(of: deadline), .max - 1)
     }
 }

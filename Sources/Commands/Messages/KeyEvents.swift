@@ -276,7 +276,9 @@ package struct KeyEvents {
         }
         guard case .addMembers = rule else { return change("sexpire", .set, key) }
         if keys[key].after.elementCount > keys[key].before.elementCount { tell("sadd", .set, key) }
-        switch (try? ElementSetOptions(parsing: request, .saddex, now: now))?.time {
+        switch (try? ElementSetOptions(
+            parsing: request, .saddex, now: now, correction: .none))?.time
+        {
         case .deadline?: add("sexpire", .set, key)
         case _ where keys[key].after.elementCount == keys[key].before.elementCount:
             add("spersist", .set, key)

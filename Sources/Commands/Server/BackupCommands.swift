@@ -26,7 +26,7 @@ package enum BackupCommands {
             flags: [.admin, .noScript, .noMulti], featureVersion: FeatureVersion.backupRecords,
             does: .server(.long), body: .session(.backupRecord)),
         Command(
-            "BACKUP.WRITE database key:string offset:integer records [LAST] [NX transfer:integer] [MODE mode receipt:integer]",
+            "BACKUP.WRITE database key:string offset:integer records [LAST | FOREIGN] [NX transfer:integer] [MODE mode receipt:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
@@ -74,7 +74,11 @@ package enum BackupCommands {
             throw CommandError(
                 "ERR a key of more than \(Keyspace.restoredByteLimit >> 20) MB can't be restored")
         }
-        let isLast = request.count > 5 && request[5].equalsIgnoringCase("last")
+        // The last part of another cluster's value.
+        let isForeign =
+            request.count > 5 && context.featureVersion >= FeatureVersion.clockCorrections
+            && request[5].equalsIgnoringCase("foreign")
+        let isLast = isForeign || request.count > 5 && request[5].equalsIgnoringCase("last")
         let next = isLast ? 6 : 5
         let terms = try terms(in: request, at: next + 2, context)
         var transfer: Int64?
@@ -101,7 +105,8 @@ package enum BackupCommands {
                 result = try keyspace.restoreIfAbsent(
                     records, from: offset, isLast: isLast, of: request[2],
                     in: context.slot ?? SlotID(key: request[2]), transfer: transfer,
-                    terms: terms, now: place.now, featureVersion: context.featureVersion)
+                    terms: terms, isForeign: isForeign, now: place.now,
+                    featureVersion: context.featureVersion)
                 place = context.locate(request[2], in: keyspace)
             } else if try keyspace.restore(
                 records, from: offset, isLast: isLast, of: request[2], at: &place,
@@ -117,9 +122,10 @@ package enum BackupCommands {
             throw CommandError("NOPARTS the parts before this one are not here, or not any more")
         }
         if result == .written, isLast, place.type == .stream {
+            let (stream, correction) = (keyspace.findStream(at: place), keyspace.clockCorrection)
+            if isForeign { keyspace[stream].adopt(correction) }
             keyspace.noteRestore(
-                of: keyspace.findStream(at: place), now: context.now,
-                featureVersion: context.featureVersion)
+                of: stream, now: context.now, featureVersion: context.featureVersion)
         }
         // The next one must be greater than those that the backup's cluster has given out.
         context.shard.lastToken = max(context.shard.lastToken, keyspace.greatestToken(at: place))

@@ -87,12 +87,14 @@ package struct StreamAddOptions {
         if command == .xadd { try checkEntry(request) }
     }
 
-    /// When the entry enters the stream; `nil`: now.
-    package func due(now: Int64) -> Int64? {
+    package var hasTime: Bool { due != nil }
+
+    /// When the entry enters the stream, on the stream's clock; `nil`: now.
+    package func due(from present: ScheduleTime) -> Int64? {
         switch due {
         case nil: nil
-        case .after(let milliseconds): now + milliseconds
-        case .at(let time): time > now ? time : nil
+        case .after(let milliseconds): present.time(after: milliseconds)
+        case .at(let time): present.time(at: time)
         }
     }
 

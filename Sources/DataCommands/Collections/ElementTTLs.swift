@@ -11,7 +11,8 @@ enum ElementTTLs {
         { keyspace, request, context, reply throws(CommandError) in
             var place = try locate(noun, request, keyspace, &context)
             let deadline = try ElementExpiration.deadline(
-                request[2], unit, isRelative: isRelative, command: name, now: context.now)
+                request[2], unit, isRelative: isRelative, command: name, now: context.now,
+                correction: keyspace.clockCorrection)
             let options = try ElementExpireOptions(parsing: request, of: noun)
             if noun == .member { try context.willChangeDeadlines(options.elements.count) }
             reply.array(options.elements.count)

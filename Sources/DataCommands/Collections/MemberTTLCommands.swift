@@ -64,7 +64,8 @@ enum MemberTTLCommands {
 
     private static let saddex: WriteBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(parsing: request, .saddex, now: context.now)
+        let options = try ElementSetOptions(
+            parsing: request, .saddex, now: context.now, correction: keyspace.clockCorrection)
         var place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willChangeDeadlines(options.count)
         guard allows(options, request, keyspace.elements(at: place), &context) else {
@@ -97,7 +98,8 @@ enum MemberTTLCommands {
     /// Answers if the condition fails.
     private static let peekSaddex: PeekBody = {
         keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(parsing: request, .saddex, now: context.present)
+        let options = try ElementSetOptions(
+            parsing: request, .saddex, now: context.present, correction: keyspace.clockCorrection)
         guard options.condition != .none else { return false }
         let place = try context.locate(request[1], of: .set, in: keyspace)
         try context.willPass(options.count, of: .set)
@@ -146,7 +148,11 @@ enum MemberTTLCommands {
                     reply.integer(deadline == nil ? -2 : -1)
                     continue
                 }
-                let time = max(0, deadline - (isRelative ? context.present : 0))
+                let time = max(
+                    0,
+                    isRelative
+                        ? deadline - context.present
+                        : keyspace.clockCorrection.wallTime(of: deadline))
                 reply.integer(unit == .seconds && time > 0 ? (time - 1) / 1000 + 1 : time)
             }
         }

@@ -78,7 +78,9 @@ enum DumpCommands {
             }
             try context.willPass(keyspace.fieldCount(at: place), of: .hash)
             writer.hash(at: place, in: keyspace)
-        case .stream: try writer.stream(keyspace[keyspace.findStream(at: place)], &context)
+        case .stream:
+            try writer.stream(
+                keyspace[keyspace.findStream(at: place)], keyspace.clockCorrection, &context)
         case .sharding: throw context.foundShardedStream(request[1])
         case .lock, .rate, .once, .index: throw .notDumpable("a key of the type \(type.name)")
         }
@@ -95,7 +97,8 @@ enum DumpCommands {
             throw CommandError("BUSYKEY Target key name already exists.")
         }
         guard place.type != .sharding else { throw context.foundShardedStream(request[1]) }
-        let deadline = try options.deadline(request[2], now: context.now)
+        let deadline = try options.deadline(
+            request[2], now: context.now, correction: keyspace.clockCorrection)
         let value = try read(request[3], verifiesChecksum: true, &context)
         try context.willPass(value.effort.count, of: value.effort.type)
         if value.hasMemberDeadlines { try context.willChangeDeadlines(value.effort.count) }

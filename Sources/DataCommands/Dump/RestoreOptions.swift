@@ -41,11 +41,13 @@ struct RestoreOptions {
     }
 
     /// The deadline that the argument `ttl` stands for; it may have passed.
-    func deadline(_ ttl: Span<UInt8>, now: Int64) throws(CommandError) -> Int64 {
+    func deadline(_ ttl: Span<UInt8>, now: Int64, correction: ClockCorrection) throws(CommandError)
+        -> Int64
+    {
         let time = try ttl.integerArgument()
         guard time >= 0 else { throw CommandError("ERR Invalid TTL value, must be >= 0") }
         if time == 0 { return Keyspace.noDeadline }
         return try Expiration.deadline(
-            time, .milliseconds, !isAbsolute, command: "restore", now: now)
+            time, .milliseconds, !isAbsolute, command: "restore", now: now, correction: correction)
     }
 }

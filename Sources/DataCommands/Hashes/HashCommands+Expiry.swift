@@ -24,7 +24,8 @@ extension HashCommands {
         { keyspace, request, context, reply throws(CommandError) in
             let place = try context.locateHash(of: request, in: keyspace)
             let deadline = try ElementExpiration.deadline(
-                request[2], unit, isRelative: isRelative, command: name, now: context.present)
+                request[2], unit, isRelative: isRelative, command: name, now: context.present,
+                correction: keyspace.clockCorrection)
             let options = try ElementExpireOptions(parsing: request)
             var answers: [Int] = []
             for index in options.elements.indices {
@@ -74,11 +75,17 @@ extension HashCommands {
     }
 
     static let hexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        try answer(keyspace, request, &context, &reply) { deadline, _ in (deadline &+ 999) / 1000 }
+        let correction = keyspace.clockCorrection
+        try answer(keyspace, request, &context, &reply) { deadline, _ in
+            (correction.wallTime(of: deadline) &+ 999) / 1000
+        }
     }
 
     static let hpexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        try answer(keyspace, request, &context, &reply) { deadline, _ in deadline }
+        let correction = keyspace.clockCorrection
+        try answer(keyspace, request, &context, &reply) { deadline, _ in
+            correction.wallTime(of: deadline)
+        }
     }
 
     /// For each field -2 without it, -1 without a deadline, else what `shown` makes of deadline and
@@ -108,7 +115,8 @@ extension HashCommands {
     // MARK: HGETEX and HSETEX
 
     static let hgetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.now)
+        let options = try ElementSetOptions(
+            parsing: request, .hgetex, now: context.now, correction: keyspace.clockCorrection)
         var place = try context.locateHash(of: request, in: keyspace)
         reply.array(options.count)
         for index in options.names {
@@ -129,7 +137,8 @@ extension HashCommands {
     }
 
     static let peekHgetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
-        let options = try ElementSetOptions(parsing: request, .hgetex, now: context.present)
+        let options = try ElementSetOptions(
+            parsing: request, .hgetex, now: context.present, correction: keyspace.clockCorrection)
         let place = try context.locateHash(of: request, in: keyspace)
         if options.time != .none, place.isPresent {
             for index in options.names {
@@ -146,7 +155,8 @@ extension HashCommands {
 
     static let hsetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.now, featureVersion: context.featureVersion)
+            parsing: request, .hsetex, now: context.now, correction: keyspace.clockCorrection,
+            featureVersion: context.featureVersion)
         var place = try context.locateHash(of: request, in: keyspace)
         guard allows(options, request, place, keyspace, &context) else { return reply.integer(0) }
         for index in options.names {
@@ -171,7 +181,8 @@ extension HashCommands {
 
     static let peekHsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try ElementSetOptions(
-            parsing: request, .hsetex, now: context.present, featureVersion: context.featureVersion)
+            parsing: request, .hsetex, now: context.present, correction: keyspace.clockCorrection,
+            featureVersion: context.featureVersion)
         let place = try context.locateHash(of: request, in: keyspace)
         if allows(options, request, place, keyspace, &context) { return false }
         reply.integer(0)

@@ -28,7 +28,8 @@ extension KeyCommands {
     ) throws(CommandError) {
         let options = try ExpireOptions(parsing: request)
         let deadline = try Expiration.deadline(
-            try request[2].integerArgument(), unit, isRelative, command: name, now: context.now)
+            try request[2].integerArgument(), unit, isRelative, command: name, now: context.now,
+            correction: keyspace.clockCorrection)
         var place = context.locate(request[1], in: keyspace)
         try checkMayEndOtherwise(place)
         guard place.isPresent, options.allows(deadline, instead: place.deadline) else {
@@ -93,13 +94,18 @@ extension KeyCommands {
 
     static let expiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
         let wraps = context.featureVersion < FeatureVersion.largestExpireTime
+        let correction = keyspace.clockCorrection
         answer(keyspace, request, &context, &reply) { deadline, _ in
-            wraps ? (deadline &+ 500) / 1000 : deadline / 1000 + (deadline % 1000 + 500) / 1000
+            let time = correction.wallTime(of: deadline)
+            return wraps ? (time &+ 500) / 1000 : time / 1000 + (time % 1000 + 500) / 1000
         }
     }
 
     static let pexpiretime: ReadBody = { keyspace, request, context, reply throws(CommandError) in
-        answer(keyspace, request, &context, &reply) { deadline, _ in deadline }
+        let correction = keyspace.clockCorrection
+        answer(keyspace, request, &context, &reply) { deadline, _ in
+            correction.wallTime(of: deadline)
+        }
     }
 
     /// -2 without a key, -1 without a deadline, else what `shown` makes of deadline and time.

@@ -18,7 +18,9 @@ struct StreamClaimOptions {
     /// The group has read up to this one, if that is more than it had.
     private(set) var lastID = StreamID.smallest
 
-    init(parsing request: borrowing Request, now: Int64) throws(CommandError) {
+    init(parsing request: borrowing Request, now: Int64, correction: ClockCorrection)
+        throws(CommandError)
+    {
         guard let idleTime = request[4].decimalInteger() else { throw .invalid("min-idle-time") }
         self.idleTime = max(idleTime, 0)
         var index = 5
@@ -26,14 +28,14 @@ struct StreamClaimOptions {
         ids = 5..<index
         deliveryTime = now
         while index < request.count {
-            index = try takeOption(request, index, now)
+            index = try takeOption(request, index, now, correction)
         }
         // Those of a client whose clock is ahead count as now.
         if !(0...now ~= deliveryTime) { deliveryTime = now }
     }
 
     private mutating func takeOption(
-        _ request: borrowing Request, _ index: Int, _ now: Int64
+        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection
     ) throws(CommandError) -> Int {
         let word = request[index]
         if word.equalsIgnoringCase("force") {
@@ -51,7 +53,7 @@ struct StreamClaimOptions {
             deliveryTime = now &- time
         } else if word.equalsIgnoringCase("time") {
             guard let time = value.decimalInteger() else { throw .invalid("TIME option") }
-            deliveryTime = time
+            deliveryTime = time < 0 ? time : max(0, correction.stamp(of: time))
         } else if word.equalsIgnoringCase("retrycount") {
             guard let count = value.decimalInteger() else { throw .invalid("RETRYCOUNT option") }
             deliveryCount = count < 0 ? nil : Int(count)

@@ -81,7 +81,8 @@ extension StreamCommands {
 
     static let xclaim: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        let options = try StreamClaimOptions(parsing: request, now: context.now)
+        let options = try StreamClaimOptions(
+            parsing: request, now: context.now, correction: keyspace.clockCorrection)
         if !options.justIDs {
             try context.willWork(options.ids.count * keyspace[stream].averageEntryByteCount)
         }
@@ -100,7 +101,8 @@ extension StreamCommands {
     /// None of the entries has been pending for long enough.
     static let peekXclaim: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        let options = try StreamClaimOptions(parsing: request, now: context.present)
+        let options = try StreamClaimOptions(
+            parsing: request, now: context.present, correction: keyspace.clockCorrection)
         if options.isForced || options.lastID > keyspace[stream][group: group].lastID {
             return false
         }

@@ -21,7 +21,7 @@ extension StreamCommands {
             let given = try request[5].integerArgument()
             count = given < 0 ? usualCount : given == 0 ? .max : Int(given)
         }
-        try describe(keyspace[stream], count, &context, &reply)
+        try describe(keyspace[stream], count, keyspace.clockCorrection, &context, &reply)
     }
 
     private static func summarize(_ stream: borrowing Stream, _ reply: inout ReplyWriter) {
@@ -35,7 +35,8 @@ extension StreamCommands {
     }
 
     private static func describe(
-        _ stream: borrowing Stream, _ count: Int, _ context: inout ExecutionContext,
+        _ stream: borrowing Stream, _ count: Int, _ correction: ClockCorrection,
+        _ context: inout ExecutionContext,
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
         var itemCount = 0
@@ -53,12 +54,13 @@ extension StreamCommands {
         reply.array(stream.groupCount)
         let progress = StreamProgress(of: stream)
         for group in 0..<stream.groupCount {
-            describe(stream[group: group], progress, count, &reply)
+            describe(stream[group: group], progress, count, correction, &reply)
         }
     }
 
     private static func describe(
         _ group: borrowing StreamGroup, _ progress: StreamProgress, _ count: Int,
+        _ correction: ClockCorrection,
         _ reply: inout ReplyWriter
     ) {
         var ownedCount = 0
@@ -82,26 +84,27 @@ extension StreamCommands {
             } else {
                 reply.bulk([])
             }
-            reply.integer(pending.deliveryTime)
+            reply.integer(correction.positiveWallTime(of: pending.deliveryTime))
             reply.integer(pending.deliveryCount)
             rest -= 1
             return rest > 0
         }
         reply.bulk("consumers")
         reply.array(group.consumerCount)
-        group.forEachConsumer { describe($0, of: group, count, &reply) }
+        group.forEachConsumer { describe($0, of: group, count, correction, &reply) }
     }
 
     private static func describe(
-        _ consumer: Int, of group: borrowing StreamGroup, _ count: Int, _ reply: inout ReplyWriter
+        _ consumer: Int, of group: borrowing StreamGroup, _ count: Int,
+        _ correction: ClockCorrection, _ reply: inout ReplyWriter
     ) {
         let times = group[consumer: consumer]
         let pendingCount = group.pendingCount(of: consumer)
         reply.map(5)
         reply.bulk("name")
         reply.bulk(group.consumerName(consumer))
-        reply.pair("seen-time", Int(times.seenTime))
-        reply.pair("active-time", Int(times.activeTime ?? -1))
+        reply.pair("seen-time", Int(correction.positiveWallTime(of: times.seenTime)))
+        reply.pair("active-time", Int(correction.positiveWallTime(of: times.activeTime ?? -1)))
         reply.pair("pel-count", pendingCount)
         reply.bulk("pending")
         reply.array(min(count, pendingCount))
@@ -109,7 +112,7 @@ extension StreamCommands {
         group.forEachPending(in: .smallest...(.largest), of: consumer) { id, pending in
             reply.array(3)
             reply.id(id)
-            reply.integer(pending.deliveryTime)
+            reply.integer(correction.positiveWallTime(of: pending.deliveryTime))
             reply.integer(pending.deliveryCount)
             rest -= 1
             return rest > 0

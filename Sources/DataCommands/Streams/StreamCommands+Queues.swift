@@ -37,6 +37,8 @@ extension StreamCommands {
             }
         }
         if settings.retention != keyspace[stream].retention {
+            let clock = keyspace[stream].clock(under: keyspace.clockCorrection)
+            if settings.retention.longestAge > 0 { keyspace[stream].keep(clock) }
             keyspace[stream].setRetention(settings.retention)
         }
         if let index = settings.groupIndex {

@@ -29,11 +29,13 @@ extension StreamCommands {
         let stream = keyspace.findStream(at: place)
         // As in `XADD`, a spread key's last ID may come from a shard whose clock is ahead.
         let last = Int64(clamping: keyspace[stream].lastID.milliseconds)
+        let time = keyspace[stream].timeToSchedule(
+            at: context.now, under: keyspace.clockCorrection)
         let isSkewed =
             context.hasHadRules && context.database == .whole(0)
-            && context.now..<context.now + 60_000 ~= last
+            && time.now..<time.now + 60_000 ~= last
         let id = try repeatEntry(
-            request, options, in: &keyspace[stream], now: isSkewed ? last : context.now)
+            request, options, in: &keyspace[stream], time, now: isSkewed ? last : time.now)
         if let id { reply.id(id) } else { reply.null() }
     }
 
@@ -60,7 +62,7 @@ extension StreamCommands {
     /// - Returns: The ID of the next one, if there is one.
     private static func repeatEntry(
         _ request: borrowing Request, _ options: StreamEveryOptions, in stream: inout Stream,
-        now: Int64
+        _ present: ScheduleTime, now: Int64
     ) throws(CommandError) -> StreamID? {
         let known = stream.findRecurring(request[2])
         if let known, options.isSame(as: known, in: stream, request) { return known }
@@ -70,8 +72,9 @@ extension StreamCommands {
         }
         // Of a partition, others' clocks may have taken the last ID ahead.
         let last = stream.partition == nil ? 0 : Int64(clamping: stream.lastID.milliseconds)
-        let time = recurrence.time(after: max(now, last))
+        let time = present.next(recurrence, after: max(now, last))
         try stream.checkSchedule(at: time)
+        stream.keep(present.clock)
         if let known { stream.stop(known, now: now) }
         return stream.schedule(fields(of: request, options.fieldIndices), at: time, recurrence)
     }

@@ -18,8 +18,8 @@ enum StreamCommands {
             try options.trimming.announce(
                 for: keyspace[keyspace.findStream(at: place)], adding: 1, &context)
         }
-        let stream = keyspace.findStream(at: place)
-        reply.id(try add(request, options, to: &keyspace[stream], &context))
+        let (stream, correction) = (keyspace.findStream(at: place), keyspace.clockCorrection)
+        reply.id(try add(request, options, to: &keyspace[stream], under: correction, &context))
     }
 
     /// Without the stream, and where it isn't to be made.
@@ -39,7 +39,8 @@ enum StreamCommands {
     @inline(never)
     private static func add(
         _ request: borrowing Request, _ options: borrowing StreamAddOptions,
-        to stream: inout Stream, _ context: inout ExecutionContext
+        to stream: inout Stream, under correction: ClockCorrection,
+        _ context: inout ExecutionContext
     ) throws(CommandError) -> StreamID {
         let now = context.now
         var idempotentID: [UInt8] = []
@@ -50,20 +51,24 @@ enum StreamCommands {
             }
         }
         let id: StreamID
-        if let time = options.due(now: now) {
-            var due = context.fault == .delayCutShort ? max(now + 1, time - 1000) : time
+        if options.hasTime, case let present = stream.timeToSchedule(at: now, under: correction),
+            let time = options.due(from: present)
+        {
+            var due = context.fault == .delayCutShort ? max(present.now + 1, time - 1000) : time
             // The other partitions' clocks may have taken its last ID ahead of this one's, and so may another shard's for a spread key.
             if stream.partition != nil
                 || context.hasHadRules && context.database == .whole(0)
-                    && stream.lastID.milliseconds < now + 60_000
+                    && stream.lastID.milliseconds < present.now + 60_000
             {
                 due = max(due, Int64(clamping: stream.lastID.milliseconds &+ 1))
             }
             try stream.checkSchedule(at: due)
+            stream.keep(present.clock)
             id = stream.schedule(fields(of: request, options.fieldIndices(of: request)), at: due)
             if id.milliseconds > UInt64(due) { context.report.work += workOfFullTime }
         } else {
-            id = try options.id.next(in: stream, now: now)
+            let time = stream.clock(under: correction).wallTime(of: now)
+            id = try options.id.next(in: stream, now: time)
             stream.append(id, fields(of: request, options.fieldIndices(of: request)))
         }
         if let producer = options.producerIndex {
@@ -124,10 +129,13 @@ enum StreamCommands {
         let stream = try context.locateStream(request[1], in: keyspace)
         guard let stream else { return reply.integer(0) }
         try request.checkStreamIDs(2..<request.count)
+        let correction = keyspace.clockCorrection
         var removed = 0
         for index in 2..<request.count {
             let id = request.streamID(index)
-            if keyspace[stream].removeEntry(id) || keyspace[stream].cancel(id, now: context.now) {
+            if keyspace[stream].removeEntry(id)
+                || keyspace[stream].cancel(id, now: context.now, under: correction)
+            {
                 removed += 1
             }
         }
@@ -155,11 +163,12 @@ enum StreamCommands {
         guard let stream else { return reply.noEntries(options.ids.count) }
         try request.checkStreamIDs(options.ids)
         try context.willWork(options.references.work(for: options.ids.count, in: keyspace[stream]))
+        let correction = keyspace.clockCorrection
         reply.array(options.ids.count)
         for index in options.ids {
             let id = request.streamID(index)
             let removal =
-                keyspace[stream].cancel(id, now: context.now)
+                keyspace[stream].cancel(id, now: context.now, under: correction)
                 ? .removed : keyspace[stream].remove(id, options.references)
             reply.integer(removal.rawValue)
         }

@@ -85,9 +85,11 @@ struct IncrexOptions {
 
     /// What the key's deadline becomes.
     func deadline(
-        _ request: borrowing Request, instead current: Int64, now: Int64
+        _ request: borrowing Request, instead current: Int64, now: Int64,
+        correction: ClockCorrection
     ) throws(CommandError) -> Int64 {
-        let given = try expiration?.deadline(request, command: "increx", now: now)
+        let given = try expiration?.deadline(
+            request, command: "increx", now: now, correction: correction)
         if persists { return Keyspace.noDeadline }
         guard let given, !keepsOldDeadline || current == Keyspace.noDeadline else {
             return current

@@ -102,9 +102,9 @@ struct SetOptions {
 
     /// The deadline that the options give, if they do.
     func deadline(
-        _ request: borrowing Request, command: String, now: Int64
+        _ request: borrowing Request, command: String, now: Int64, correction: ClockCorrection
     ) throws(CommandError) -> Int64? {
-        try expiration?.deadline(request, command: command, now: now)
+        try expiration?.deadline(request, command: command, now: now, correction: correction)
     }
 
     /// Whether `SET` may set the key at `place`.

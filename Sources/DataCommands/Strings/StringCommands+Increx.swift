@@ -10,7 +10,7 @@ extension StringCommands {
         var place = try context.locate(request[1], of: .string, in: keyspace)
         let deadline = try options.deadline(
             request, instead: place.isPresent ? place.deadline : Keyspace.noDeadline,
-            now: context.now)
+            now: context.now, correction: keyspace.clockCorrection)
         guard let text = try sum(options, request, place, keyspace, &context, &reply)
         else { return }
         if deadline <= context.now {
@@ -24,7 +24,9 @@ extension StringCommands {
     static let peekIncrex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try IncrexOptions(parsing: request)
         let place = try context.locate(request[1], of: .string, in: keyspace)
-        _ = try options.deadline(request, instead: Keyspace.noDeadline, now: context.present)
+        _ = try options.deadline(
+            request, instead: Keyspace.noDeadline, now: context.present,
+            correction: keyspace.clockCorrection)
         let start = reply.buffer.count
         guard try sum(options, request, place, keyspace, &context, &reply) == nil else {
             reply.buffer.truncate(to: start)

@@ -14,7 +14,8 @@ extension StringCommands {
             return reply.ok()
         }
         let options = try SetOptions(parsing: request, from: 3, of: .set)
-        let given = try options.deadline(request, command: "set", now: context.now)
+        let given = try options.deadline(
+            request, command: "set", now: context.now, correction: keyspace.clockCorrection)
         var place = context.locate(request[1], in: keyspace)
         guard try options.allows(request, place, keyspace, &context) else {
             if options.answersOld {
@@ -32,7 +33,8 @@ extension StringCommands {
 
     static let peekSet: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let options = try SetOptions(parsing: request, from: 3, of: .set)
-        _ = try options.deadline(request, command: "set", now: context.present)
+        _ = try options.deadline(
+            request, command: "set", now: context.present, correction: keyspace.clockCorrection)
         if options.condition == .none, !options.answersOld { return false }
         let place = context.locate(request[1], in: keyspace)
         if try options.allows(request, place, keyspace, &context) { return false }
@@ -90,7 +92,8 @@ extension StringCommands {
         _ reply: inout ReplyWriter
     ) throws(CommandError) {
         let expiration = Expiration(argument: 2, unit: unit, isRelative: true)
-        let deadline = try expiration.deadline(request, command: name, now: context.now)
+        let deadline = try expiration.deadline(
+            request, command: name, now: context.now, correction: keyspace.clockCorrection)
         var place = context.locate(request[1], in: keyspace)
         store(3, of: request, at: &place, in: &keyspace, deadline: deadline, now: context.now)
         reply.ok()
@@ -121,7 +124,8 @@ extension StringCommands {
         let options = try SetOptions(parsing: request, from: 2, of: .getex)
         var place = try context.locate(request[1], of: .string, in: keyspace)
         guard place.isPresent else { return reply.null() }
-        let deadline = try options.deadline(request, command: "getex", now: context.now)
+        let deadline = try options.deadline(
+            request, command: "getex", now: context.now, correction: keyspace.clockCorrection)
         try old(place, keyspace, &context, &reply)
         if let deadline, deadline <= context.now {
             keyspace.remove(&place)
@@ -136,7 +140,10 @@ extension StringCommands {
         let options = try SetOptions(parsing: request, from: 2, of: .getex)
         let place = try context.locate(request[1], of: .string, in: keyspace)
         if place.isPresent {
-            if try options.deadline(request, command: "getex", now: context.present) != nil {
+            if try options.deadline(
+                request, command: "getex", now: context.present,
+                correction: keyspace.clockCorrection) != nil
+            {
                 return false
             }
             if options.persists, place.deadline != Keyspace.noDeadline { return false }

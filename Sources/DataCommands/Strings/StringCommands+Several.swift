@@ -34,7 +34,8 @@ extension StringCommands {
     static let msetex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let pairs = try countedPairs(of: request)
         let options = try SetOptions(parsing: request, from: pairs.upperBound, of: .msetex)
-        let deadline = try options.deadline(request, command: "msetex", now: context.now)
+        let deadline = try options.deadline(
+            request, command: "msetex", now: context.now, correction: keyspace.clockCorrection)
         guard allows(options, pairs, of: request, in: keyspace, &context) else {
             return reply.integer(0)
         }
@@ -48,7 +49,8 @@ extension StringCommands {
     static let peekMsetex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let pairs = try countedPairs(of: request)
         let options = try SetOptions(parsing: request, from: pairs.upperBound, of: .msetex)
-        _ = try options.deadline(request, command: "msetex", now: context.present)
+        _ = try options.deadline(
+            request, command: "msetex", now: context.present, correction: keyspace.clockCorrection)
         guard options.condition != .none,
             !allows(options, pairs, of: request, in: keyspace, &context)
         else { return false }

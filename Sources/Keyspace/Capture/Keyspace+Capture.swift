@@ -111,7 +111,8 @@ extension Keyspace {
     /// Appends the next event to a capture stream.
     package mutating func append(event: consuming StreamFields, to stream: StreamPlace, now: Int64)
     {
-        self[stream].appendEvent(event, now: now)
+        let time = self[stream].clock(under: clockCorrection).wallTime(of: now)
+        self[stream].appendEvent(event, now: time)
     }
 
     // MARK: Gaps

@@ -41,7 +41,8 @@ extension Keyspace {
     {
         let (live, now) = (presentEntry(place), place.now)
         let hasLiveRule = live.stream.isCapturing
-        let result = StreamMerge.append(live.stream, to: &old.stream, now: now)
+        let result = StreamMerge.append(
+            live.stream, to: &old.stream, now: now, under: clockCorrection)
         guard result == .merged || result == .mergedIntoQueue else {
             bury(old)
             return result

@@ -6,14 +6,18 @@ import Primitives
 /// the live stream has replaces the old one.
 enum StreamMerge {
     /// Returns ``RestoreResult/merged`` or ``RestoreResult/mergedIntoQueue``. After any other result, `old` must be discarded.
-    static func append(_ live: borrowing Stream, to old: inout Stream, now: Int64) -> RestoreResult
-    {
+    static func append(
+        _ live: borrowing Stream, to old: inout Stream, now: Int64,
+        under shard: ClockCorrection = .none
+    ) -> RestoreResult {
         guard old.partition == nil, live.partition == nil else { return .conflicts }
         guard !overlaps(live, upTo: old.lastID) else { return .overlaps }
-        old.makeParts()
+        let clock = live.clock(under: old.clock(under: shard))
+        let time = ScheduleTime(stamp: now, clock: clock, shard: shard)
+        old.keep(clock)
         addSettings(of: live, to: &old)
         let scheduledFrom = old.addedCount
-        guard mergeSchedule(of: live, into: &old, now: now) else { return .conflicts }
+        guard mergeSchedule(of: live, into: &old, at: time) else { return .conflicts }
         let readOffset = old.addedCount == scheduledFrom ? Int64(clamping: old.addedCount) : nil
         var result = RestoreResult.merged
         for number in 0..<live.groupCount {
@@ -89,9 +93,9 @@ enum StreamMerge {
     // MARK: Scheduled entries
 
     /// Returns false if a scheduled entry would come before the last ID.
-    private static func mergeSchedule(of live: borrowing Stream, into old: inout Stream, now: Int64)
-        -> Bool
-    {
+    private static func mergeSchedule(
+        of live: borrowing Stream, into old: inout Stream, at time: ScheduleTime
+    ) -> Bool {
         live.forEachScheduled(in: StreamID.smallest...StreamID.largest) { id, _ in
             if let name = live.recurrence(of: id)?.name, let replaced = old.findRecurring(name.span)
             {
@@ -100,8 +104,8 @@ enum StreamMerge {
             return true
         }
         while old.scheduledCount > 0, old.scheduledTime <= live.lastID.milliseconds {
-            guard old.scheduledTime <= now else { return false }
-            addDueEntries(of: &old, among: live, now: now)
+            guard old.scheduledTime <= time.now else { return false }
+            addDueEntries(of: &old, among: live, at: time)
         }
         guard live.scheduledCount > 0 else { return true }
         guard live.scheduledTime > old.lastID.milliseconds else { return false }
@@ -126,10 +130,10 @@ enum StreamMerge {
 
     /// Lets the next scheduled entries enter at their times, which the live stream has passed. One whose ID is taken gets the next.
     private static func addDueEntries(
-        of old: inout Stream, among live: borrowing Stream, now: Int64
+        of old: inout Stream, among live: borrowing Stream, at time: ScheduleTime
     ) {
         var due: [(id: StreamID, payload: [UInt8])] = []
-        _ = old.parts.value.schedule.value.takeDue(now: now, isMemoryFull: false) {
+        _ = old.parts.value.schedule.value.takeDue(at: time, isMemoryFull: false) {
             due.append(($0, [UInt8](copying: $1)))
         }
         for (scheduledID, payload) in due {

@@ -66,7 +66,7 @@ extension Keyspace {
         }
         let place = StreamPlace(entry: source, generation: generation)
         for entry in entries {
-            guard let dead, self[dead].nextID(now: now) != nil else {
+            guard let dead, nextID(of: dead, now: now) != nil else {
                 let wait = self[place][group: group].queueSettings?.longestBackoff
                 self[place][group: group].giveBack(
                     entry.id, deliveryCount: entry.deliveryCount, delay: wait, now: now)
@@ -85,7 +85,7 @@ extension Keyspace {
             entry.forEachField { fields.append($0, $1) }
             return false
         }
-        if fields.count > 0, let id = self[dead].nextID(now: now) {
+        if fields.count > 0, let id = nextID(of: dead, now: now) {
             let groupName = self[place][group: group].name
             for field in Field.allCases {
                 let value =
@@ -125,7 +125,7 @@ extension Keyspace {
             let isWanted =
                 !letter.group.isEmpty && self[place].findGroup(letter.group.span) != nil
             let target = isWanted ? place : deadPlace
-            guard let id = self[target].nextID(now: now) else { break }
+            guard let id = nextID(of: target, now: now) else { break }
             var fields = StreamFields()
             self[deadPlace].forEachEntry(in: letter.id...letter.id) { _, entry in
                 work += entry.byteCount + 256

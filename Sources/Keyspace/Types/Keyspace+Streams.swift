@@ -52,8 +52,9 @@ extension Keyspace {
         var group = 0
         // Every group was asked whether it has something to do.
         var cost = entry.stream.groupCount / 8
+        let correction = clockCorrection
         cost += self[place].advance(
-            now: now, isMemoryFull: isMemoryFull, failed: &failed, group: &group)
+            now: now, under: correction, isMemoryFull: isMemoryFull, failed: &failed, group: &group)
         guard !failed.isEmpty else { return .entered(cost: cost) }
         var letters: [FailedEntry] = []
         var byteCount = 0

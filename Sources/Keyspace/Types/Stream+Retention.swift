@@ -106,9 +106,11 @@ extension Stream {
         guard !parts.isEmpty else { return Entry.noDeadline }
         // A sweep takes many steps, and lets others go first.
         let sweepTime = parts.value.sweepStart == nil ? Entry.noDeadline : parts.value.sweepTime
-        let due = min(min(sweepTime, scheduledTime), parts.value.groupsDue)
+        let due = min(min(sweepTime, scheduledStamp), parts.value.groupsDue)
         return parts.value.retention.longestAge > 0 ? min(due, endOfFirst) : due
     }
+
+    private var scheduledStamp: Int64 { parts.value.clock.stamp(of: scheduledTime) }
 
     /// When the first entry is too old. Several go at once.
     private var endOfFirst: Int64 {
@@ -116,7 +118,7 @@ extension Stream {
         guard age > 0, let first = firstEntryID, first.milliseconds < 1 << 62 else {
             return Entry.noDeadline
         }
-        return Int64(first.milliseconds) + age + min(age / 64, 1000)
+        return parts.value.clock.stamp(of: Int64(first.milliseconds)) + age + min(age / 64, 1000)
     }
 
     /// Finds out when there is something to do; returns whether that is later than ``due`` was.
@@ -130,17 +132,22 @@ extension Stream {
     ///
     /// - Parameters:
     ///   - now: The time, not before ``due``.
+    ///   - shard: The shard's correction.
     ///   - isMemoryFull: Whether recurring entries are postponed.
     ///   - failed: Gets the entries that a work queue gives up.
     ///   - group: Gets the number of that queue.
     /// - Returns: What that has cost, where 1 is a small entry.
     mutating func advance(
-        now: Int64, isMemoryFull: Bool, failed: inout [StreamID], group: inout Int
+        now: Int64, under shard: ClockCorrection, isMemoryFull: Bool, failed: inout [StreamID],
+        group: inout Int
     ) -> Int {
-        if scheduledTime <= now { return takeDue(now: now, isMemoryFull: isMemoryFull) }
+        if scheduledStamp <= now {
+            return takeDue(at: scheduleTime(at: now, under: shard), isMemoryFull: isMemoryFull)
+        }
         if let start = parts.value.sweepStart { return sweep(from: start, now: now) }
         if endOfFirst <= now {
-            let last = UInt64(max(now - parts.value.retention.longestAge, 0))
+            let oldest = parts.value.clock.wallTime(of: now - parts.value.retention.longestAge)
+            let last = UInt64(max(oldest, 0))
             removeFirstEntries(position(of: StreamID(last + 1, 0)))
             return 1
         }

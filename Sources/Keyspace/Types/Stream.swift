@@ -75,7 +75,7 @@ package struct Stream: ~Copyable {
         }
     }
 
-    /// The ID of an entry that is added at `now`; `nil` when there are no more, or none before the next scheduled
+    /// The ID of an entry that is added at `now` on the stream's clock; `nil` when there are no more, or none before the next scheduled
     /// entry. If that is due and isn't in the stream yet, the clock stands still until it is.
     package func nextID(now: Int64) -> StreamID? {
         let time = UInt64(max(min(now, scheduledTime - 1), 0))
@@ -311,8 +311,12 @@ package struct Stream: ~Copyable {
     /// Takes an entry out of the schedule; one that comes again then comes the next time.
     ///
     /// - Returns: Whether it was there.
-    package mutating func cancel(_ id: StreamID, now: Int64) -> Bool {
-        hasSchedule && parts.value.schedule.value.cancel(id, now: now, undo: undo)
+    package mutating func cancel(
+        _ id: StreamID, now: Int64, under shard: ClockCorrection = .none
+    ) -> Bool {
+        guard hasSchedule else { return false }
+        let time = scheduleTime(at: now, under: shard)
+        return parts.value.schedule.value.cancel(id, time: time, undo: undo)
     }
 
     /// The next of the entries that come again under this name.
@@ -349,10 +353,10 @@ package struct Stream: ~Copyable {
     /// Has the entries enter the stream that are due first, at ``scheduledTime``.
     ///
     /// - Returns: What that has cost, where 1 is a small entry.
-    mutating func takeDue(now: Int64, isMemoryFull: Bool) -> Int {
+    mutating func takeDue(at time: ScheduleTime, isMemoryFull: Bool) -> Int {
         var schedule = Box<StreamSchedule>()
         swap(&schedule, &parts.value.schedule)
-        let cost = schedule.value.takeDue(now: now, isMemoryFull: isMemoryFull) { id, payload in
+        let cost = schedule.value.takeDue(at: time, isMemoryFull: isMemoryFull) { id, payload in
             precondition(id > lastID, "a scheduled entry \(id) after \(lastID)")
             entries.set(BlockTreeKey(id), to: payload)
             lastID = id

@@ -22,7 +22,8 @@ import Primitives
 ///     events ever captured, UInt8 0, or 1 and the rule's prefix, classes of events and limit of values,
 ///     and for each work queue: the field of FAIR, UInt8 whether it is paused, the last lane, missed events,
 ///         UInt8 0, or 1 and from where on trimmed entries are looked for,
-///     and, if it has one, the counted bytes of its CaptureInbox
+///     and, if it has one or more follows, the counted bytes of its CaptureInbox,
+///     and, from FeatureVersion.clockCorrections on and if it has one, the counted bytes of its ClockCorrection
 /// ```
 ///
 /// Numbers and byte counts are short (see ``ShortNumber``); those that may be below 0 have their sign in the lowest
@@ -104,6 +105,7 @@ extension Stream {
     var hasOptions: Bool {
         if parts.isEmpty { return false }
         if isCapturing || parts.value.capturedCount > 0 || inbox != nil { return true }
+        if parts.value.clock != .none { return true }
         for number in 0..<groupCount
         where self[group: number].isQueue && self[group: number].queue.value.hasOptions {
             return true
@@ -148,7 +150,11 @@ extension StreamHead {
         for number in 0..<stream.groupCount where stream[group: number].isQueue {
             appendOptions(of: stream[group: number].queue.value)
         }
-        if let inbox = stream.inbox?.encoded { bytes.append(shortCounted: inbox.span) }
+        var clock: [UInt8] = []
+        if stream.parts.value.clock != .none { stream.parts.value.clock.encode(into: &clock) }
+        let inbox = stream.inbox?.encoded ?? []
+        if !inbox.isEmpty || !clock.isEmpty { bytes.append(shortCounted: inbox.span) }
+        if !clock.isEmpty { bytes.append(shortCounted: clock.span) }
     }
 
     private mutating func appendOptions(of queue: borrowing WorkQueue) {
@@ -268,8 +274,15 @@ struct StreamFilling {
             stream[group: group].queue.value.missedCount = missedCount
             stream[group: group].queue.value.trimmedFrom = trimmedFrom
         }
+        if !reader.isAtEnd, case let inbox = try reader.bytes(), !inbox.isEmpty || reader.isAtEnd {
+            stream.parts.value.inbox = try CaptureInbox(decoding: inbox)
+        }
         if !reader.isAtEnd {
-            stream.parts.value.inbox = try CaptureInbox(decoding: try reader.bytes())
+            var clock = ByteReader(try reader.bytes())
+            stream.parts.value.clock = try ClockCorrection(reading: &clock)
+            guard featureVersion >= FeatureVersion.clockCorrections, clock.isAtEnd,
+                stream.parts.value.clock != .none
+            else { throw reader.failure }
         }
         guard stream.hasOptions else { throw reader.failure }
     }

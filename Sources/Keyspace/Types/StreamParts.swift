@@ -11,6 +11,8 @@ struct StreamParts: ~Copyable {
     private(set) var producers = Box<StreamProducers>()
     var schedule = Box<StreamSchedule>()
     var retention = StreamRetention()
+    /// See ``Stream/clock(under:)``.
+    var clock = ClockCorrection.none
     /// Set through ``Keyspace/setCapture(_:of:)``, which keeps the keyspace's index.
     var capture: CaptureRule?
     /// Set if its events are relayed from the shards' outboxes.
@@ -141,7 +143,7 @@ struct StreamParts: ~Copyable {
 
     func image(partition: Int?) -> StreamPartsImage {
         StreamPartsImage(
-            idempotence: idempotence, retention: retention, sweepStart: sweepStart,
+            idempotence: idempotence, retention: retention, clock: clock, sweepStart: sweepStart,
             sweepTime: sweepTime, groupsDue: groupsDue, partition: partition,
             capturedCount: capturedCount,
             scheduledCount: schedule.isEmpty ? nil : schedule.value.addedCount,
@@ -150,7 +152,7 @@ struct StreamParts: ~Copyable {
     }
 
     mutating func restore(_ image: StreamPartsImage) {
-        (idempotence, retention) = (image.idempotence, image.retention)
+        (idempotence, retention, clock) = (image.idempotence, image.retention, image.clock)
         (sweepStart, sweepTime, groupsDue) = (image.sweepStart, image.sweepTime, image.groupsDue)
         capturedCount = image.capturedCount
         if let count = image.scheduledCount {

@@ -106,11 +106,11 @@ struct StreamSchedule: ~Copyable {
     /// Removes an entry; of one that comes again, the next one takes its place.
     ///
     /// - Returns: Whether there was one.
-    mutating func cancel(_ id: StreamID, now: Int64, undo: UndoRecorder?) -> Bool {
+    mutating func cancel(_ id: StreamID, time: ScheduleTime, undo: UndoRecorder?) -> Bool {
         guard let bytes = bytes(of: id) else { return false }
         undo?.value.record(.unscheduled(id), bytes.span)
         remove(id)
-        addNext(after: id, bytes, now: now, undo: undo)
+        addNext(after: id, bytes, time: time, undo: undo)
         return true
     }
 
@@ -133,21 +133,21 @@ struct StreamSchedule: ~Copyable {
 
     /// Adds the entry that follows one that comes again.
     private mutating func addNext(
-        after id: StreamID, _ bytes: [UInt8], now: Int64, undo: UndoRecorder? = nil
+        after id: StreamID, _ bytes: [UInt8], time: ScheduleTime, undo: UndoRecorder? = nil
     ) {
         let entry = ScheduledEntry(trusted: bytes.span)
         guard let recurrence = entry.recurrence else { return }
-        let last = max(Int64(id.milliseconds), now - Self.latestRecurrence)
-        let next = recurrence.time(after: last)
+        let last = max(Int64(id.milliseconds), time.now - Self.latestRecurrence)
+        let next = time.next(recurrence, after: last)
         if next < Self.latestTime { _ = add(entry.payload, at: next, recurrence, undo: undo) }
     }
 
     /// Retries a recurring entry soon, so that a daily job isn't lost to a moment of full memory.
-    private mutating func postpone(_ bytes: [UInt8], now: Int64) {
+    private mutating func postpone(_ bytes: [UInt8], time: ScheduleTime) {
         let entry = ScheduledEntry(trusted: bytes.span)
         guard let recurrence = entry.recurrence else { return }
-        let time = min(recurrence.time(after: now), now + Self.retryMilliseconds)
-        _ = add(entry.payload, at: time, recurrence)
+        let next = min(time.next(recurrence, after: time.now), time.now + Self.retryMilliseconds)
+        _ = add(entry.payload, at: next, recurrence)
     }
 
     // MARK: Enter the stream
@@ -155,13 +155,13 @@ struct StreamSchedule: ~Copyable {
     /// Takes out all entries of the first millisecond in which some are due.
     ///
     /// - Parameters:
-    ///   - now: The time, not before ``due``.
+    ///   - present: Not before ``due``.
     ///   - isMemoryFull: Whether recurring entries are postponed.
     ///   - enter: Adds an entry to the stream.
     /// - Returns: What that has cost, where 1 is a small entry.
-    mutating func takeDue(now: Int64, isMemoryFull: Bool, _ enter: (StreamID, Span<UInt8>) -> Void)
-        -> Int
-    {
+    mutating func takeDue(
+        at present: ScheduleTime, isMemoryFull: Bool, _ enter: (StreamID, Span<UInt8>) -> Void
+    ) -> Int {
         let time = UInt64(due)
         var (count, byteCount) = (0, 0)
         var again: [(id: StreamID, bytes: [UInt8])] = []
@@ -183,9 +183,9 @@ struct StreamSchedule: ~Copyable {
         _ = entries.freeCutOff(limit: Self.blocksFreedAtOnce)
         for (id, bytes) in again {
             if isMemoryFull {
-                postpone(bytes, now: now)
+                postpone(bytes, time: present)
             } else {
-                addNext(after: id, bytes, now: now)
+                addNext(after: id, bytes, time: present)
             }
         }
         findDue()
@@ -193,6 +193,33 @@ struct StreamSchedule: ~Copyable {
     }
 
     // MARK: Entries that come again
+
+    var recurringCount: Int { recurring.count }
+
+    /// Gives each recurring entry the time that `move` returns for its present one, and a new ID.
+    mutating func moveRecurring(_ move: (Int64, StreamRecurrence) -> Int64) {
+        var ids: [StreamID] = []
+        recurring.forEach(in: .first ... .last) { key, payload in
+            ids.append(Self.id(ofRecurring: key, payload))
+            return true
+        }
+        for id in ids {
+            guard let bytes = bytes(of: id), let recurrence = recurrence(of: id) else {
+                preconditionFailure("a recurring entry is not scheduled")
+            }
+            remove(id)
+            let time = move(Int64(id.milliseconds), recurrence)
+            _ = add(ScheduledEntry(trusted: bytes.span).payload, at: time, recurrence)
+        }
+    }
+
+    private static func id(ofRecurring key: BlockTreeKey, _ payload: Span<UInt8>) -> StreamID {
+        var offset = 0
+        guard let time = ShortNumber.read(payload, at: &offset) else {
+            preconditionFailure("the time of what comes again is broken")
+        }
+        return StreamID(time, key.low)
+    }
 
     func recurrence(of id: StreamID) -> StreamRecurrence? {
         guard let bytes = entries.find(BlockTreeKey(id)) else { return nil }
@@ -204,11 +231,7 @@ struct StreamSchedule: ~Copyable {
         var found: StreamID?
         let hash = StreamRecurrence.hash(of: name)
         recurring.forEach(in: BlockTreeKey(hash, 0)...BlockTreeKey(hash, .max)) { key, payload in
-            var offset = 0
-            guard let time = ShortNumber.read(payload, at: &offset) else {
-                preconditionFailure("the time of what comes again is broken")
-            }
-            let id = StreamID(time, key.low)
+            let id = Self.id(ofRecurring: key, payload)
             if let other = recurrence(of: id)?.name, other.span.isSame(as: name) { found = id }
             return found == nil
         }

@@ -104,6 +104,7 @@ struct StreamPartsImage: StackRecord {
 
     var idempotence = StreamIdempotence()
     var retention = StreamRetention()
+    var clock = ClockCorrection.none
     var sweepStart: StreamID?
     var sweepTime: Int64 = 0
     var groupsDue = Entry.noDeadline

@@ -515,7 +515,11 @@ extension LoopCore {
             .condition,
             .activity:
             preconditionFailure("\(sender) told a loop what only homes are told")
-        case .vouched: replicas.acceptVoucher(using: &services)
+        case .clockError(let milliseconds):
+            replicas.note(
+                clockError: services.settings.fault == .leaderClockTrusted ? 0 : milliseconds)
+        case .vouched(let hasSeveralPeers):
+            replicas.acceptVoucher(awaitsVoters: hasSeveralPeers, now: now, using: &services)
         case .usersAreCurrent(let state):
             if state.epoch > services.cluster.metadata.epoch { follow(state, now: now) }
             replicas.noteMetadataCaughtUp(using: &services)

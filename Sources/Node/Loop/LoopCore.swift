@@ -101,7 +101,9 @@ package struct LoopCore: ~Copyable {
     /// Starts the loop; called once, before any other event.
     package mutating func start(now: Moment) {
         if !replicas.publishRecoveredMetadata(using: &services) { noteClientLimit() }
-        if services.settings.fault == .rollbackTrusted { replicas.acceptVoucher(using: &services) }
+        if services.settings.fault == .rollbackTrusted {
+            replicas.acceptVoucher(awaitsVoters: false, now: now, using: &services)
+        }
         endTurn(now: now)
     }
 

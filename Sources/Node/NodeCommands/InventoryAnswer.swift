@@ -94,7 +94,8 @@ struct InventoryAnswer {
             replicas.shards[index].isLeader
         else { return }
         replicas.shards[index].machine?.withKeyspace(of: key.database) { keyspace in
-            let place = keyspace.locate(name.span, now: now.wallMilliseconds)
+            let place = keyspace.locate(
+                name.span, now: keyspace.clockCorrection.stamp(of: now.wallMilliseconds))
             guard let type = place.type, type.isCollection else {
                 add(.length(key, type: place.type?.name ?? "none", count: 0))
                 guard place.type == .stream, memberLimit > 0 else { return }
@@ -120,12 +121,13 @@ struct InventoryAnswer {
         var keys: [[UInt8]] = []
         let next = keyspace.scan(
             from: ScanCursor(rawValue: scan.cursor), budget: &budget, filter: ScanFilter(),
-            now: now.wallMilliseconds, into: &keys)
+            now: keyspace.clockCorrection.stamp(of: now.wallMilliseconds), into: &keys)
         var generator = SeededGenerator(seed: scan.cursor)
         var largest: [(name: [UInt8], type: String, byteCount: Int)] = []
         var threshold = InventoryQuery.largeByteCount
         for key in keys {
-            let place = keyspace.locate(key.span, now: now.wallMilliseconds)
+            let place = keyspace.locate(
+                key.span, now: keyspace.clockCorrection.stamp(of: now.wallMilliseconds))
             guard let type = place.type else { continue }
             let byteCount = keyspace.memoryByteCount(at: place, samples: Self.measuredElementCount)
             let weight = max(1, min(scan.keyStride, scan.byteStride / max(1, byteCount)))
@@ -164,7 +166,8 @@ struct InventoryAnswer {
         common.capturedPrefix = keyspace[stream].capture?.prefix
         common.scheduled = keyspace[stream].scheduledCount
         if let name = Keyspace.deadLetterKey(of: key.span),
-            case let dead = keyspace.locate(name.span, now: now.wallMilliseconds),
+            case let dead = keyspace.locate(
+                name.span, now: keyspace.clockCorrection.stamp(of: now.wallMilliseconds)),
             dead.type == .stream
         {
             common.failed = keyspace[keyspace.findStream(at: dead)].count

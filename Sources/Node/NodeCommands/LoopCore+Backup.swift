@@ -126,8 +126,10 @@ extension LoopCore {
         let (machine, group) = (replicas.shards[shard].ownedMachine, replicas.shards[shard].group)
         let token =
             machine.checksOwnership ? [machine.spreadRules.version, machine.ledger.takenCount] : []
+        var correction: [UInt8] = []
+        if machine.clockCorrection != .none { machine.clockCorrection.encode(into: &correction) }
         let reply = services.connections.beginReply(to: requester)
-        services.connections.writer.array(5 + token.count)
+        services.connections.writer.array(5 + token.count + (correction.isEmpty ? 0 : 1))
         services.connections.writer.integer(Int(group.rawValue))
         services.connections.writer.integer(
             Int(clamping: replicas.lastSeenIndex(of: shard).rawValue))
@@ -141,6 +143,7 @@ extension LoopCore {
             services.connections.writer.integer(Int(range.upperBound))
         }
         for number in token { services.connections.writer.integer(Int(clamping: number)) }
+        if !correction.isEmpty { services.connections.writer.bulk(correction) }
         services.endReply(reply)
         return .executed
     }

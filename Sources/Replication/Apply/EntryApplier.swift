@@ -446,7 +446,8 @@ struct EntryApplier {
             guard let terms = ScriptTerms(bytes) else { return applying.stopBeforeUnreadable() }
             applying.context.scriptTerms = terms
         case .scriptTime:
-            guard machine.scriptClock.advance(to: bytes) else {
+            let stamp = machine.clockCorrection.wallTime(of: applying.entry.stamp)
+            guard machine.scriptClock.advance(to: bytes, stamp: stamp) else {
                 return applying.stopBeforeUnreadable()
             }
         case .scriptGrant: break
@@ -462,6 +463,10 @@ struct EntryApplier {
                 for: ChangedKeys(of: SpreadRules.database), &applying.context, &host, &services)
         case .durability:
             guard (try? machine.durability.adopt(bytes)) != nil else {
+                return applying.stopBeforeUnreadable()
+            }
+        case .clockCorrection:
+            guard machine.correctClock(by: bytes, now: applying.entry.stamp, index: index) else {
                 return applying.stopBeforeUnreadable()
             }
         case .eventClasses:

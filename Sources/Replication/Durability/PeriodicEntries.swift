@@ -74,7 +74,8 @@ enum PeriodicEntries {
                 if machine.hasDeadline(dueAt: stamp, outside: databases) { return false }
             case .scriptTerms, .scriptTime, .streamNodeSize, .eventClasses, .literal: break
             case .flushDatabase, .checkState, .poison, .endWait, .part, .joined, .split, .settle,
-                .subscriberCounts, .scriptGrant, .relayed, .spreadRules, .keyLoan, .durability:
+                .subscriberCounts, .scriptGrant, .relayed, .spreadRules, .keyLoan, .durability,
+                .clockCorrection:
                 return false
             }
         }

@@ -1,3 +1,4 @@
+import Keyspace
 import Primitives
 
 /// An entry that a replica applied, as the simulator's checkers compare it.
@@ -6,6 +7,8 @@ package struct AppliedEntry: Equatable, Sendable {
     package var index: LogIndex
     /// A hash of the whole entry.
     package var hash: UInt64
+    /// If it has a ``ClockCorrection``: how far its stamp is behind the new wall time, in milliseconds.
+    package var correctedLag: Int64?
 
     package init(_ entry: LogEntry, of group: GroupID) {
         self.group = group
@@ -15,6 +18,14 @@ package struct AppliedEntry: Equatable, Sendable {
             UInt64(bitPattern: entry.stamp), UInt64(crc32c(entry.payload.span)),
         ]
         hash = words.reduce(0) { SplitMix64.mix($0 ^ $1) }
+        guard group != .metadata, entry.kind == .command else { return }
+        let payload = entry.payload
+        for bytes in EntryPayload.commands(of: .clockCorrection, in: payload.span) {
+            var reader = ByteReader(bytes)
+            correctedLag = (try? ClockCorrection(reading: &reader)).map {
+                $0.wallTime(of: entry.stamp) - entry.stamp
+            }
+        }
     }
 }
 

@@ -269,13 +269,14 @@ extension CommandExecutor {
         else {
             return context.present &* 1000
         }
-        if !isRead { return machine.scriptClock.nextLogged(stamp: context.now) }
+        let stamp = machine.clockCorrection.wallTime(
+            of: isRead && !context.isOfEntry ? context.present : context.now)
+        if !isRead { return machine.scriptClock.nextLogged(stamp: stamp) }
         if context.isOfEntry {
-            return machine.scriptClock.current(
-                stamp: context.now, isReplicated: context.isReplyKept)
+            return machine.scriptClock.current(stamp: stamp, isReplicated: context.isReplyKept)
         }
         return machine.scriptClock.nextRead(
-            present: ScriptClock.microseconds(stamp: context.present, now: present))
+            present: ScriptClock.microseconds(stamp: stamp, now: present))
     }
 
     @inline(never)

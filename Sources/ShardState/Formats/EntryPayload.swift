@@ -59,6 +59,8 @@ package enum EntryCommandKind: UInt8, Sendable {
     case keyLoan = 166
     /// Adopt the ``ShardDurability`` that takes the place of the request.
     case durability = 168
+    /// Adopt the ``ClockCorrection`` that takes the place of the request.
+    case clockCorrection = 170
 }
 
 /// The payload of a shard's entry: the writes that reached it while the disk was busy.

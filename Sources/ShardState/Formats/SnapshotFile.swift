@@ -24,6 +24,7 @@ import Topology
 /// and so may a byte 3 and the head of the ``CaptureOutbox``. Its items have blocks of their own.
 /// From feature version 16 on, a byte 4 and ``ScriptClock/leadEnd`` may stand between those two, then a byte 6 and the
 /// ``ShardDurability``, then a byte 7 and the ``RemovedKeysByDatabase``, and ``StagedValues`` have blocks.
+/// From feature version 17 on, a byte 8, the ``ClockCorrection`` and ``ScriptClock/settledAt`` may follow those.
 /// Each other block holds the number of a database (``DatabaseID``) and complete records of it (``SnapshotDecoder``); a
 /// numbered database without keys has no block. The metadata has one block, with its state. Term, membership
 /// and clock are in the WAL's record of the snapshot, and are sent with each chunk of it.
@@ -43,6 +44,7 @@ package struct ShardHead: ~Copyable {
     fileprivate var lastToken: UInt64 = 0
     fileprivate var scriptClock = ScriptClock()
     fileprivate var durability = ShardDurability()
+    fileprivate var clockCorrection = ClockCorrection.none
     fileprivate var removedKeys = RemovedKeysByDatabase()
     fileprivate var outbox = MessageOutbox()
     fileprivate var relayMarks = RelayMarks()
@@ -61,11 +63,14 @@ package struct ShardHead: ~Copyable {
     static let shippedCommandsMark: UInt8 = 5
     static let durabilityMark: UInt8 = 6
     static let removedKeysMark: UInt8 = 7
+    static let clockCorrectionMark: UInt8 = 8
 
-    package static func scripts(
+    /// What a reader of backups needs.
+    package static func read(
         in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16
-    ) throws(DecodingFailure) -> ScriptStore {
-        try ShardHead(bytes, in: block, featureVersion: featureVersion).scripts
+    ) throws(DecodingFailure) -> (scripts: ScriptStore, correction: ClockCorrection) {
+        let head = try ShardHead(bytes, in: block, featureVersion: featureVersion)
+        return (head.scripts, head.clockCorrection)
     }
 
     fileprivate init(_ bytes: [UInt8], in block: Range<Int>, featureVersion: UInt16)
@@ -100,6 +105,10 @@ package struct ShardHead: ~Copyable {
         }
         if reader.skip(mark: Self.removedKeysMark) {
             removedKeys = try RemovedKeysByDatabase(reading: &reader)
+        }
+        if reader.skip(mark: Self.clockCorrectionMark) {
+            clockCorrection = try ClockCorrection(reading: &reader)
+            scriptClock.settledAt = try reader.read(Int64.self, "settling time of the script clock")
         }
         if reader.skip(mark: Self.capturesMark) {
             captureOutbox = try CaptureOutbox(readingHead: &reader)
@@ -299,6 +308,7 @@ package final class SnapshotFileReader {
                 }
             }
             machine.setRemovedKeys(state.head.removedKeys)
+            machine.restore(state.head.clockCorrection)
             if machine.kind == .shard { machine.noteHiddenKeys() }
         }
     }

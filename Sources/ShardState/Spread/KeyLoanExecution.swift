@@ -261,7 +261,8 @@ struct KeyLoanExecution {
     private func succeed(_ parcel: KeyParcel, from source: SlotID?, now: Int64) {
         machine.lastToken = max(machine.lastToken, parcel.lastToken)
         if machine.featureVersion >= FeatureVersion.risingValues {
-            machine.scriptClock.succeed(parcel.scriptTime, stamp: now)
+            machine.scriptClock.succeed(
+                parcel.scriptTime, stamp: machine.clockCorrection.wallTime(of: now))
         }
         machine.receive(parcel.captures, now: now)
         guard let source, parcel.index > 0 || parcel.isFrozenInNextEntry else { return }
@@ -270,7 +271,8 @@ struct KeyLoanExecution {
     }
 
     private func handOver(at slot: SlotID?, now: Int64) -> KeyListing {
-        machine.scriptClock.succeed(Int64(bitPattern: loan.id), stamp: now)
+        machine.scriptClock.succeed(
+            Int64(bitPattern: loan.id), stamp: machine.clockCorrection.wallTime(of: now))
         if machine.fault != .moveDropsTokens {
             machine.lastToken = max(machine.lastToken, loan.number)
         }

@@ -34,6 +34,7 @@ package enum ClusterPath: String, CaseIterable, Sendable {
     case recycledSegments = "recycled segments"
     case tornTails = "torn tails"
     case amnesiacStarts = "amnesiac starts"
+    case clockCorrections = "clock corrections"
     case failedSyncs = "failed syncs"
     case fullDisks = "full disks"
     case hungDisks = "hung disks"
@@ -97,10 +98,10 @@ package enum ClusterPath: String, CaseIterable, Sendable {
 package typealias Marks = PathMarks<ClusterPath>
 
 extension PathMarks<ClusterPath> {
-    /// Name and count of each path. Those that need spread keys are listed only if they were reached.
+    /// Name and count of each path. Those that need spread keys or agreeing clocks are listed only if they were reached.
     var all: [(name: String, count: Int)] {
         ClusterPath.allCases.filter {
-            self[$0] > 0 || ![.delegatedReads, .pooledReads].contains($0)
+            self[$0] > 0 || ![.delegatedReads, .pooledReads, .clockCorrections].contains($0)
         }
         .map { ($0.rawValue, self[$0]) }
     }

@@ -142,6 +142,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case overlapSlotsIgnored = "overlap-slots-ignored"
     case dryRunUnconfirmed = "dry-run-unconfirmed"
     case forwardedReadUnconfirmed = "forwarded-read-unconfirmed"
+    case clockStepIgnored = "clock-step-ignored"
+    case leaderClockTrusted = "leader-clock-trusted"
 
     /// Whether only `raft.reads = "lease"` has the code that it spoils.
     var needsLeases: Bool {
@@ -170,7 +172,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .childHeardLate,
         ]
         let ofDrills: [Self] = [
-            .promiseWaived,
+            .promiseWaived, .clockStepIgnored, .leaderClockTrusted,
             .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
             .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
@@ -272,6 +274,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .laterEntriesSkipped: "a node leaves out entries that its release can't read"
         case .dryRunUnconfirmed: "a deposed leader answers writes that change nothing"
         case .forwardedReadUnconfirmed: "a deposed leader answers forwarded reads"
+        case .clockStepIgnored: "absolute times don't follow corrected clocks"
+        case .leaderClockTrusted: "absolute times follow the leader's wrong clock"
         case .leaseOfStoppedMachine: "a leader goes by its clock though its machine is paused"
         case .committedNotCompared: "a follower acknowledges what it has committed otherwise"
         case .lostNodesAwaited: "shards wait for nodes that an operator has given up"
@@ -442,6 +446,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .leaseOfStoppedMachine: .settings
         case .dryRunUnconfirmed: .node(.dryRunUnconfirmed)
         case .forwardedReadUnconfirmed: .node(.forwardedReadUnconfirmed)
+        case .clockStepIgnored: .node(.clockStepIgnored)
+        case .leaderClockTrusted: .node(.leaderClockTrusted)
         case .committedNotCompared: .raft(.committedNotCompared)
         case .lostNodesAwaited: .node(.lostNodesAwaited)
         case .snapshotTermNotSaved: .raft(.snapshotTermNotSaved)

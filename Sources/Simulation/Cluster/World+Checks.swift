@@ -43,6 +43,13 @@ extension World {
             {
                 violate(fault)
             }
+            if let lag = entry.correctedLag {
+                marks[.clockCorrections] += 1
+                trace.show("shard \(entry.group) is corrected by \(lag) ms", at: now)
+                if corrections.note(lag: lag, at: entry.index, of: entry.group, now: now) {
+                    mixed?.noteStepBack(at: now)
+                }
+            }
             if entry.index.rawValue % 16 == 0 { touched.append(entry.group) }
         }
         for group in touched { compareState(of: group, host, life.node) }
@@ -228,7 +235,7 @@ extension World {
             .continueApplying,
             .continueInBackground,
             .changeMetadata, .vouched, .probationEnded, .usersAreCurrent, .isolation,
-            .parametersChanged, .parametersRefused,
+            .parametersChanged, .parametersRefused, .clockError,
             .formerPeers,
             .formerMetadata, .condition,
             .activity:
@@ -306,6 +313,7 @@ extension World {
         for fault in memoryBound?.faults ?? [] { violate(fault) }
         var bound = plan.expiryBound
         bound.unboundAfter = clockLosses
+        bound.correctedAt = corrections.firstTime ?? .max
         let judge = HistoryJudge(bound: bound, settledAt: settledAt)
         let found = judge.judge(workload.partitions.indices, reducedCount: 1) { number in
             var partition = workload.partitions[number]

@@ -402,14 +402,24 @@ extension World {
         for disk in nodes[node].disks.indices { nodes[node].disks[disk].speed = speed }
     }
 
+    /// Sets all clocks to one new time, which the shards then follow, or some to different ones.
     private func stepClocks() {
-        wallSteppedAt = now
-        for node in someNodes(upTo: nodes.count) {
+        func someStep() -> Int64 {
             let size = random.choice(of: [400, 5_000, 60_000, 3_600_000])
-            let step = Int64(random.number(in: -size...size))
-            trace.record(.clock, at: now, host: node, UInt64(bitPattern: step))
-            nodes[node].clock.step(milliseconds: step)
+            return Int64(random.number(in: -size...size))
         }
+        guard random.chance(percent: 50) else {
+            for node in someNodes(upTo: nodes.count) { stepClock(of: node, by: someStep()) }
+            return
+        }
+        let time = moment(someNode()).wallMilliseconds + someStep()
+        for node in nodes.indices { stepClock(of: node, by: time - moment(node).wallMilliseconds) }
+    }
+
+    func stepClock(of node: Int, by milliseconds: Int64) {
+        wallSteppedAt = now
+        trace.record(.clock, at: now, host: node, UInt64(bitPattern: milliseconds))
+        nodes[node].clock.step(milliseconds: milliseconds)
     }
 
     // MARK: Orders of trouble

@@ -167,7 +167,7 @@ extension World {
         blockedSince = isBlocked ? blockedSince ?? now : nil
         guard let since = blockedSince, now - since >= .seconds(isHealed ? 2 : 10) else { return }
         isRecoveryForced = true
-        mixed?.expectCaptureGap()
+        mixed?.allowCaptureGap()
         request(.recover(without: lostNodes.keys))
     }
 }

@@ -79,6 +79,7 @@ final class World {
     /// When all machines of a majority booted with wall clocks that had been stepped.
     var clockLosses: [UInt64] = []
     var wallSteppedAt: UInt64?
+    var corrections = CorrectionRecord()
     /// By node.
     var lastPowerCuts = SortedMap<Int, UInt64>()
 

@@ -10,6 +10,7 @@ struct Drills {
     private static let readRoundCount = 3
     private static let sleepRoundCount = 3
     private static let failoverRoundCount = 10
+    private static let clockRoundCount = 2
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
 
@@ -79,6 +80,11 @@ struct Drills {
         key = "capture"
         CaptureDrill(self).run()
         disconnect(producer)
+        for round in 0..<Self.clockRoundCount where world.isFaultless {
+            key = "clock\(round)"
+            ClockDrill(self).run()
+            disconnect(producer)
+        }
         guard world.isFaultless else { return }
         key = "backlog"
         var fullQueue = FullQueueDrill(self)

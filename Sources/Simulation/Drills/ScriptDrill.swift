@@ -20,6 +20,7 @@ struct ScriptDrill {
     private var steps: Drills
     private var drawer: ScriptCallDrawer
     private var lastMicroseconds: Int64 = 0
+    private var lastReplyTime: UInt64 = 0
 
     init(in world: World, _ clients: DrillClients) {
         self.world = world
@@ -142,7 +143,11 @@ struct ScriptDrill {
             return []
         }
         let microseconds = seconds * 1_000_000 + fraction
-        if microseconds <= lastMicroseconds {
+        // Replies from before the step may still be on their way.
+        let isSetBack =
+            world.corrections.lastStepBack.map { lastReplyTime <= $0 + .seconds(1) } ?? false
+        lastReplyTime = world.now
+        if microseconds <= lastMicroseconds, !isSetBack {
             world.violate(
                 "a script saw TIME \(microseconds) µs, and an earlier one \(lastMicroseconds) µs")
         }

@@ -16,11 +16,13 @@ extension World {
         guard case .array(let entries)? = ask("XRANGE \(CaptureWorkload.stream) - +"),
             case .array(let values)? = ask("MGET " + CaptureWorkload.keys.joined(separator: " "))
         else { return }
-        // The stream then reports a gap.
-        if isRecoveryForced { return }
+        let events = entries.map { Array($0.words.dropFirst()) }
+        // Events after a reported gap no longer reproduce the keys. Only a forced recovery may cause one.
+        let complete = events.prefix { !isRecoveryForced || !CaptureHistory.isGap($0) }
         var history = CaptureHistory()
-        for entry in entries { history.replay(Array(entry.words.dropFirst())) }
+        for event in complete { history.replay(event) }
         if let fault = history.faults.first { return violate("in the capture stream, \(fault)") }
+        guard complete.count == events.count else { return }
         for (key, value) in zip(CaptureWorkload.keys, values) {
             let (stored, replayed) = (value.words.map { "value=\($0)" }, history.values[key] ?? [])
             if stored != replayed { violate("\(key) is \(stored), but \(replayed) by its events") }

@@ -21,6 +21,7 @@ package struct NodeMeasures: Sendable {
     package var recoveryWindow: RecoveryWindow?
     /// `nil` unless a backup is recorded.
     package var backupAgeSeconds: Int?
+    package var clockSkewSeconds = 0
 
     package init(
         name: String, isReady: Bool, peers: [(state: String, count: Int)],
@@ -90,6 +91,9 @@ extension MetricsText {
                 $0.sample(UInt64(peer.count), [("state", peer.state)])
             }
         }
+        page.gauge(
+            "clock_skew_seconds", node.clockSkewSeconds,
+            "Whole seconds between the node's wall clock and the median of its own and its peers'.")
         if let directory = node.directory {
             page.gauge(
                 "data_folder_bytes", directory.byteCount,

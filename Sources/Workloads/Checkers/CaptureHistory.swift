@@ -14,6 +14,10 @@ package struct CaptureHistory {
 
     package init() {}
 
+    package static func isGap(_ entry: [String]) -> Bool {
+        entry.starts(with: ["event", "capture-gap"])
+    }
+
     /// Takes the next entry: names and values in turn.
     package mutating func replay(_ entry: [String]) {
         count += 1

@@ -16,6 +16,8 @@ package struct ExpiryBound: Equatable, Sendable {
     package var unboundAfter: [UInt64] = []
     /// Whether memory may have been full, which postpones recurring stream entries.
     package var mayPostponeRecurrences = false
+    /// When a shard's clock may first have been corrected. That moves recurring entries, and their IDs no longer tell their times.
+    package var correctedAt = UInt64.max
 
     package init(partsPerMillion: Int, slackMilliseconds: Int) {
         self.partsPerMillion = partsPerMillion

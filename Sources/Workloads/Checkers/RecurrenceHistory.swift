@@ -55,8 +55,10 @@ struct RecurrenceHistory {
         self.bound = bound
         for entry in history where !entry.isRefused {
             guard case .delayed(let operation) = entry.operation else { continue }
+            // A request whose reply came after a correction counts as unanswered.
+            let isKnown = entry.isKnown && entry.returned < bound.correctedAt
             var id: EntryID?
-            if case .bulk(let text)? = entry.reply { id = EntryID(text) }
+            if isKnown, case .bulk(let text)? = entry.reply { id = EntryID(text) }
             switch operation {
             case .add(_, let milliseconds?):
                 if let id { clocks.append((Int(id.milliseconds) - milliseconds, entry.invoked)) }
@@ -65,8 +67,8 @@ struct RecurrenceHistory {
                     Declaration(
                         period: period, invoked: entry.invoked, returned: entry.returned, next: id))
                 let isRight = id.map { Self.isMultiple($0, of: period) } ?? (period == 0)
-                if entry.isKnown, !isRight { wrongReply = "an impossible reply: \(entry)" }
-            case .scheduled, .range, .read: if entry.isKnown { add(entry, operation) }
+                if isKnown, !isRight { wrongReply = "an impossible reply: \(entry)" }
+            case .scheduled, .range, .read: if isKnown { add(entry, operation) }
             case .add, .cancel: break
             }
         }

@@ -15,9 +15,12 @@ struct MixedHistory {
     private var capture: CaptureHistory?
     /// By key. An `append` has its write's ID.
     private var capturedEvents = SortedMap<String, [(name: String, id: Int?)]>()
+    private var allowsCaptureGap = false
     private var faults: [String] = []
     var subscribers: [SubscriberRecord] = []
     var marks = MixedMarks()
+    /// When a shard's absolute times were set back.
+    var stepsBack: [UInt64] = []
 
     init(evictsAllKeys: Bool, isCaptured: Bool) {
         self.evictsAllKeys = evictsAllKeys
@@ -107,14 +110,15 @@ struct MixedHistory {
         }
     }
 
-    /// The capture stream reports a gap, after which its events no longer reproduce the keys.
-    mutating func expectCaptureGap() {
-        capture = nil
-        capturedEvents.removeAll()
-    }
+    /// The capture stream may now report a gap, after which its events no longer reproduce the keys.
+    mutating func allowCaptureGap() { allowsCaptureGap = true }
 
     /// Takes the capture stream's next entry: names and values in turn.
     mutating func add(captured entry: [String], at time: UInt64) {
+        if allowsCaptureGap, CaptureHistory.isGap(entry) {
+            capture = nil
+            capturedEvents.removeAll()
+        }
         guard capture != nil else { return }
         guard entry.count >= 4 else { return complain("\(entry) was captured", at: time) }
         let (name, key) = (entry[1], entry[3])
@@ -130,10 +134,16 @@ struct MixedHistory {
                 ? .capturedEviction : name == "expired" ? .capturedExpiry : .capturedEvent] += 1
     }
 
+    /// For a minute after its step, a shard ignores the later times of shards that have yet to be corrected.
+    private func maySpanStepBack(_ earlier: Call, _ later: Call) -> Bool {
+        stepsBack.contains { $0 <= later.answered && earlier.sent <= $0 + .seconds(60) }
+    }
+
     private mutating func add(rising value: Int64, _ path: MixedPath, of key: String, _ call: Call)
     {
         let earlier = risingValues[key]?.last {
-            $0.value == value || $0.value > value && $0.call.precedes(call)
+            ($0.value == value || $0.value > value && $0.call.precedes(call))
+                && !(path == .time && maySpanStepBack($0.call, call))
         }
         if let earlier {
             complain(

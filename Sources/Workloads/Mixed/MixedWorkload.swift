@@ -113,7 +113,10 @@ package final class MixedWorkload: FamilyWorkload {
     }
 
     /// An operator has forced a recovery.
-    package func expectCaptureGap() { history.expectCaptureGap() }
+    package func allowCaptureGap() { history.allowCaptureGap() }
+
+    /// A shard's absolute times were set back.
+    package func noteStepBack(at time: UInt64) { history.stepsBack.append(time) }
 
     package func start() {
         for (client, role) in Self.roles.enumerated() {

@@ -292,6 +292,29 @@ final class RealWorkload: WorkloadHost {
         return (found, obstacle)
     }
 
+    /// Whether a shard's clock has ever been corrected: its reply to `BACKUP.SHARD` then ends with the correction.
+    func hasClockCorrection() -> Bool {
+        var (slot, isCorrected) = (Int64(0), false)
+        while slot < SlotID.count, !isCorrected {
+            var end: Int64?
+            for node in nodes where end == nil {
+                ask(node.cluster.address, "BACKUP.SHARD \(slot)") { [slot] result in
+                    guard case .success(let reply) = result, let parts = reply.elements,
+                        parts.count > 4
+                    else { return }
+                    if case .bulk? = parts.last { isCorrected = true }
+                    let bounds = parts[4].elements?.compactMap(\.number) ?? []
+                    end = stride(from: 1, to: bounds.count, by: 2).map { bounds[$0] }.first {
+                        $0 >= slot
+                    }
+                }
+            }
+            guard let end else { break }
+            slot = end + 1
+        }
+        return isCorrected
+    }
+
     /// Waits for a node's reply, but not for long. What comes later isn't taken.
     private func ask(
         _ node: Address, _ request: String, _ take: @escaping ClientConnection.Completion

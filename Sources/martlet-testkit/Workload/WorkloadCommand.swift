@@ -111,7 +111,9 @@ struct WorkloadCommand: ParsableCommand {
             try checkDatabaseZero(of: run) { input.isSettled() }
             try run.work(meanPause: .milliseconds(pause.milliseconds)) { input.isSettled() }
             try run.settle()
-            return try WorkloadVerdict(run, bound: Self.expiryBound)
+            var bound = Self.expiryBound
+            if run.hasClockCorrection() { bound.correctedAt = 0 }
+            return try WorkloadVerdict(run, bound: bound)
         } catch let error as SystemError {
             throw CommandFailure(.unavailable, error.description)
         }

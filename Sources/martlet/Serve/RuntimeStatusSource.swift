@@ -92,6 +92,7 @@ struct RuntimeStatusSource: StatusSource {
         node.backupAgeSeconds = status.lastBackupTime.map {
             Int((SystemClock.now().wallMilliseconds - $0) / 1000)
         }
+        node.clockSkewSeconds = Int(status.clockSkewMilliseconds / 1000)
         node.droppedHistoryByteCount = runtime.droppedHistoryByteCount
         node.certificateDayCount = credentials.current.certificateDayCount
         node.certificateEnd = credentials.current.context?.expiry

@@ -23,6 +23,8 @@ class Fault:
     corrupts = False
     # Whether it stops a node's clocks, by which clients' staleness bounds are measured. The same holds for such a fault.
     stops_clocks = False
+    # Whether it strikes only when it is named for another reason: it weakens a check, or needs intact peers.
+    is_optional = False
 
     def __init__(self, nodes, random):
         self.nodes = nodes
@@ -333,6 +335,24 @@ class Clock(Fault):
         world.host(self.node).set_clock(0)
 
 
+class Clocks(Fault):
+    lane = "machines"
+    says = "The time of day on all nodes jumps. At the end it jumps back."
+    is_optional = True
+
+    def draw(self, random):
+        self.seconds = random.choice([-3600, -30, 30, 3600])
+        self.target += f", {self.seconds:+} s"
+
+    def begin(self, world):
+        for host in world.hosts:
+            host.set_clock(self.seconds)
+
+    def end(self, world):
+        for host in world.hosts:
+            host.set_clock(0)
+
+
 class SlowDisk(Repeated):
     lane = "machines"
     says = "The node's disk hangs again and again for a part of a second."
@@ -426,16 +446,36 @@ class LostTail(FlipBit):
     def down(self):
         return {self.node}
 
-    def begin(self, world):
-        host = world.host(self.node)
+    def lag_and_kill(self, world):
         world.network.set(self, [rule(*pair, "DROP") for pair in sorted(between(self.lagging, [self.node, *self.intact]))])
         time.sleep(self.LAG_SECONDS)
-        host.kill()
+        world.host(self.node).kill()
         Fault.begin(self, world)
+
+    def begin(self, world):
+        host = world.host(self.node)
+        self.lag_and_kill(world)
         world.corruptions.restart(host, world.corruptions.inflict(host, NEWEST, True, self.seed, self.LOST_BATCHES))
 
     def end(self, world):
         world.network.clear(self)
+
+
+class Rollback(LostTail):
+    says = "The node's disk returns to a snapshot from before writes that a minority has missed. Then the node reaches only that minority."
+    corrupts, is_optional = False, True
+    # A snapshot from the moment of a peer's last contact looks like a crash at that moment.
+    AGE_SECONDS = 2.5
+
+    def begin(self, world):
+        host = world.host(self.node)
+        host.pause()
+        snapshot = host.read_files()
+        host.signal(signal.SIGCONT)
+        time.sleep(self.AGE_SECONDS)
+        self.lag_and_kill(world)
+        host.restore_files(snapshot)
+        host.start()
 
 
 class Upgrade(Fault):
@@ -496,4 +536,4 @@ FAULTS = {
     "one-link": OneLink, "no-clients": NoClients, "loss": Loss, "disorder": Disorder, "delay": Delay,
     "slow-link": SlowLink, "resets": Resets, "kill": Kill, "pause": Pause, "restart": Restart, "power-cut": PowerCut,
     "clock": Clock, "slow-disk": SlowDisk, "full-disk": FullDisk, "remove": Remove, "split": Split, "zone": Zone,
-    "flip-bit": FlipBit, "truncate": Truncate, "lost-tail": LostTail, "freeze": Freeze}
+    "flip-bit": FlipBit, "truncate": Truncate, "lost-tail": LostTail, "freeze": Freeze, "clocks": Clocks, "rollback": Rollback}

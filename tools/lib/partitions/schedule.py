@@ -27,7 +27,7 @@ def plan(seed, seconds, count, names=(), lengths=(2, 20), pauses=(2, 8)):
     """
     nodes = list(range(1, count + 1))
     chosen = names or [name for name, kind in FAULTS.items() if kind.least_nodes <= count
-                       and not (kind.moves_copies or kind.corrupts or kind.stops_clocks)]
+                       and not (kind.moves_copies or kind.corrupts or kind.stops_clocks or kind.is_optional)]
     planned = []
     start = QUIET_SECONDS
     if not names and seconds > QUIET_SECONDS + FIRST_SECONDS:

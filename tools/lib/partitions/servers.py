@@ -90,6 +90,19 @@ class Host:
         """Whether its server has said, since its last start, that it is no member of the cluster any more."""
         return b"was removed from the cluster" in self.log()
 
+    def read_files(self):
+        return {path: path.read_bytes() for path in pathlib.Path(self.disk.point).rglob("*") if path.is_file()}
+
+    def restore_files(self, files):
+        """Like a disk snapshot, this leaves a valid copy marker."""
+        for path in pathlib.Path(self.disk.point).rglob("*"):
+            if path.is_file() and path not in files:
+                path.unlink()
+        for path, contents in files.items():
+            if path.name != "copy-marker":
+                path.write_bytes(contents)
+        os.sync()
+
     def set_clock(self, seconds):
         """Lets the time of day on this host be wrong by some seconds."""
         with open(self.clock, "r+b") as file:

@@ -204,6 +204,16 @@ groups:
             Each election pauses one shard for up to half a second. Look for overloaded or paused hosts, and for
             packet loss. On high-latency networks, raise raft.election-timeout.
 
+      - alert: MartletClockSkew
+        expr: martlet_clock_skew_seconds >= 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
+          description: >-
+            Check NTP on that host. Absolute times such as EXPIREAT follow the clocks on which most nodes agree, so they
+            go wrong if more clocks do. martlet cluster status compares all of them.
+
       - alert: MartletCertificateExpires
         expr: martlet_tls_certificate_days < 14 or martlet_proxy_tls_certificate_days < 14
         for: 10m
