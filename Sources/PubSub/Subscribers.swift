@@ -315,7 +315,9 @@ package struct Subscribers: ~Copyable {
 
     /// Confirms the changes whose leaders have all answered.
     mutating func finishChanges(using services: inout LoopServices) {
-        for change in changes.removeAnswered(by: feeds) { finish(change, using: &services) }
+        for change in changes.removeAnswered(by: feeds, marks: splitMarks.values) {
+            finish(change, using: &services)
+        }
     }
 
     private mutating func finish(_ change: Change, using services: inout LoopServices) {

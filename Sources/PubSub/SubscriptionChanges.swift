@@ -63,7 +63,9 @@ package struct SubscriptionChanges {
     }
 
     /// Removes the changes that can be confirmed.
-    mutating func removeAnswered(by feeds: Feeds) -> [Change] {
+    ///
+    /// A change that follows one of the unmatched `marks` must also reach the child, whose feed replays everything since the split.
+    mutating func removeAnswered(by feeds: Feeds, marks: [SplitMark]) -> [Change] {
         var answered: [Change] = []
         for index in exchange(&clients, with: []) {
             let start = answered.count
@@ -71,6 +73,9 @@ package struct SubscriptionChanges {
                 change.groups.allSatisfy {
                     min(feeds[$0].syncedNumber, feeds[$0].confirmableNumber) >= change.number
                 }
+                    && !marks.contains {
+                        $0.position < change.number && change.groups.contains($0.parent)
+                    }
             }
             queues[index.rawValue].removeFirst(answered.count - start)
             if count(of: index) > 0 { clients.append(index) }

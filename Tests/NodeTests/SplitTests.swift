@@ -6,6 +6,7 @@ import Testing
 import Topology
 
 @testable import NodeProtocol
+@testable import ShardState
 
 /// Shard 1 has the slots up to 8191, and splits at 4096. `{b}` stays, and `{c}` and the databases 4 to 7 go. There are no control plane
 /// cores, so the metadata never confirms the child.
@@ -278,6 +279,26 @@ import Topology
         rig.advance(milliseconds: 2500)
         expect(rig.run([["SPUBLISH", "{c}", "x"]], on: rig.connect(1)), equals: ":1\r\n")
         expect(rig.take(moving).hasSuffix(":1\r\n" + resp(["smessage", "{c}", "x"])))
+    }
+
+    @Test(
+        "a subscriber whose node learns of a split late gets no message from before its subscription",
+        arguments: [false, true])
+    func lateSubscription(hasFeed: Bool) throws {
+        let rig = try Self.rig { $0.unknownMilliseconds = 5000 }
+        let (publisher, subscriber) = (rig.connect(0), rig.connect(2, .plain))
+        if hasFeed { _ = rig.run([["SSUBSCRIBE", "{b}"]], on: rig.connect(2, .plain)) }
+        Self.splitUnheard(rig)
+        rig.advance(milliseconds: FeedTimes.returning)
+        try require(rig.run([["SPUBLISH", "{c}", "before"]], on: publisher) == ":0\r\n")
+        rig.advance(milliseconds: 100)
+        var heard = rig.run([["SSUBSCRIBE", "{c}"]], on: subscriber)
+        rig.advance(milliseconds: 100)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 3000)
+        expect(rig.run([["SPUBLISH", "{c}", "after"]], on: publisher), equals: ":1\r\n")
+        heard += rig.take(subscriber)
+        expect(heard.hasSuffix(":1\r\n" + resp(["smessage", "{c}", "after"])))
     }
 
     @Test("a feed that misses a split resumes at the parent's next leader, and then at the child")

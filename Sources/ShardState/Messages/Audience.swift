@@ -354,12 +354,9 @@ package struct Audience {
             .started, detail: isLate && mayHaveMissed ? 1 : 0, number: isComplete ? 1 : 0,
             name: backlog.position.bytes)
         for _ in 0..<(fault == .messagesReplayedTwice ? 2 : 1) {
-            listeners[index].replay(backlog, after: isComplete ? position : nil, in: term)
-        }
-        // The loop may not know of it.
-        if let (slot, position) = lastSplit {
-            let name = slot.bytes
-            listeners[index].sendSplit(slot: name.span, at: position)
+            listeners[index].replay(
+                backlog, after: isComplete ? position : nil, in: term,
+                lastSplit: lastSplit.map { ($0.slot.bytes, $0.position) })
         }
     }
 

@@ -74,6 +74,10 @@ struct FeedListener {
         feed.add(.split, number: position.term.rawValue, name: slot, text: start.span)
     }
 
+    private mutating func sendSplit(_ split: (slot: [UInt8], position: FeedPosition)?) {
+        if let (slot, position) = split { sendSplit(slot: slot.span, at: position) }
+    }
+
     /// Returns the period whose messages the waiting changes miss by it, if there is one.
     mutating func postponeChanges(to announced: AnnouncedChanges) -> ClosedRange<Instant>? {
         announced.postpone(&waitingChanges, of: address, now: heardAt)
@@ -83,12 +87,20 @@ struct FeedListener {
     ///
     /// A waiting change takes effect at its time, but not before `term`: a former leader may have acknowledged an entry long before
     /// this replica applied it.
-    mutating func replay(_ backlog: MessageBacklog, after start: FeedPosition?, in term: Term) {
+    ///
+    /// The loop may not know of `lastSplit`. Its mark precedes every later change, because the child's feed inherits those before it.
+    mutating func replay(
+        _ backlog: MessageBacklog, after start: FeedPosition?, in term: Term,
+        lastSplit: (slot: [UInt8], position: FeedPosition)?
+    ) {
+        var unsentSplit = lastSplit
+        defer { sendSplit(unsentSplit) }
         var changes = exchange(&waitingChanges, with: [])[...]
         guard let time = start == nil ? changes.first?.askedAt : Instant.zero else { return }
         var work = 0
         backlog.forEach(after: start ?? FeedPosition(term: term, index: .zero), since: time) {
             record, bytes, position, appliedAt in
+            if let split = unsentSplit, split.position < position { sendSplit(unsentSplit.take()) }
             while position.term == term, let change = changes.first, change.askedAt < appliedAt {
                 send(position.previous)
                 feed.add(.effective, number: changes.removeFirst().number)
