@@ -7,8 +7,8 @@ package struct AppliedEntry: Equatable, Sendable {
     package var index: LogIndex
     /// A hash of the whole entry.
     package var hash: UInt64
-    /// If it has a ``ClockCorrection``: how far its stamp is behind the new wall time, in milliseconds.
-    package var correctedLag: Int64?
+    /// If it has a ``ClockCorrection``: the new wall time at its stamp, in milliseconds.
+    package var correctedTime: Int64?
 
     package init(_ entry: LogEntry, of group: GroupID) {
         self.group = group
@@ -22,9 +22,7 @@ package struct AppliedEntry: Equatable, Sendable {
         let payload = entry.payload
         for bytes in EntryPayload.commands(of: .clockCorrection, in: payload.span) {
             var reader = ByteReader(bytes)
-            correctedLag = (try? ClockCorrection(reading: &reader)).map {
-                $0.wallTime(of: entry.stamp) - entry.stamp
-            }
+            correctedTime = (try? ClockCorrection(reading: &reader))?.wallTime(of: entry.stamp)
         }
     }
 }

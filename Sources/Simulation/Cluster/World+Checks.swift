@@ -43,12 +43,11 @@ extension World {
             {
                 violate(fault)
             }
-            if let lag = entry.correctedLag {
+            if let time = entry.correctedTime {
                 marks[.clockCorrections] += 1
-                trace.show("shard \(entry.group) is corrected by \(lag) ms", at: now)
-                if corrections.note(lag: lag, at: entry.index, of: entry.group, now: now) {
-                    mixed?.noteStepBack(at: now)
-                }
+                trace.show("shard \(entry.group) is corrected to \(time) ms", at: now)
+                corrections.note(wallTime: time, at: entry.index, of: entry.group, now: now)
+                mixed?.note(corrections)
             }
             if entry.index.rawValue % 16 == 0 { touched.append(entry.group) }
         }

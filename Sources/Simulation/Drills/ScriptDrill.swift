@@ -20,7 +20,10 @@ struct ScriptDrill {
     private var steps: Drills
     private var drawer: ScriptCallDrawer
     private var lastMicroseconds: Int64 = 0
-    private var lastReplyTime: UInt64 = 0
+    /// When the pipeline began that is being answered, and the one that brought ``lastMicroseconds``.
+    private var sendTime: UInt64 = 0
+    private var lastSendTime: UInt64 = 0
+    private var isSending = false
 
     init(in world: World, _ clients: DrillClients) {
         self.world = world
@@ -132,6 +135,7 @@ struct ScriptDrill {
 
     /// The parts of the next script's reply, of which the first is the time; none if a failover has cost the reply.
     private mutating func takeReply() -> [Reply] {
+        isSending = false
         guard let reply = steps.reply(to: steps.producer) else { return [] }
         if case .error(let text) = reply, !text.starts(with: "ERR".utf8) { return [] }
         guard case .array(let parts) = reply, case .array(let time)? = parts.first,
@@ -143,10 +147,9 @@ struct ScriptDrill {
             return []
         }
         let microseconds = seconds * 1_000_000 + fraction
-        // Replies from before the step may still be on their way.
-        let isSetBack =
-            world.corrections.lastStepBack.map { lastReplyTime <= $0 + .seconds(1) } ?? false
-        lastReplyTime = world.now
+        let isSetBack = world.corrections.explainsFall(
+            from: lastMicroseconds, at: lastSendTime, by: world.now)
+        lastSendTime = sendTime
         if microseconds <= lastMicroseconds, !isSetBack {
             world.violate(
                 "a script saw TIME \(microseconds) µs, and an earlier one \(lastMicroseconds) µs")
@@ -162,7 +165,8 @@ struct ScriptDrill {
         steps.connect(steps.producer, to: node)
     }
 
-    private func send(_ script: String, _ arguments: [String]) {
+    private mutating func send(_ script: String, _ arguments: [String]) {
+        if !exchange(&isSending, with: true) { sendTime = world.now }
         var bytes: [UInt8] = []
         bytes.append(
             request: (["EVAL", script, "1", "replies"] + arguments).map { Array($0.utf8) })

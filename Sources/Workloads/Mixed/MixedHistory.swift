@@ -20,7 +20,7 @@ struct MixedHistory {
     var subscribers: [SubscriberRecord] = []
     var marks = MixedMarks()
     /// When a shard's absolute times were set back.
-    var stepsBack: [UInt64] = []
+    var corrections = CorrectionRecord()
 
     init(evictsAllKeys: Bool, isCaptured: Bool) {
         self.evictsAllKeys = evictsAllKeys
@@ -134,16 +134,12 @@ struct MixedHistory {
                 ? .capturedEviction : name == "expired" ? .capturedExpiry : .capturedEvent] += 1
     }
 
-    /// For a minute after its step, a shard ignores the later times of shards that have yet to be corrected.
-    private func maySpanStepBack(_ earlier: Call, _ later: Call) -> Bool {
-        stepsBack.contains { $0 <= later.answered && earlier.sent <= $0 + .seconds(60) }
-    }
-
     private mutating func add(rising value: Int64, _ path: MixedPath, of key: String, _ call: Call)
     {
         let earlier = risingValues[key]?.last {
             ($0.value == value || $0.value > value && $0.call.precedes(call))
-                && !(path == .time && maySpanStepBack($0.call, call))
+                && !(path == .time
+                    && corrections.explainsFall(from: $0.value, at: $0.call.sent, by: call.answered))
         }
         if let earlier {
             complain(

@@ -115,8 +115,7 @@ package final class MixedWorkload: FamilyWorkload {
     /// An operator has forced a recovery.
     package func allowCaptureGap() { history.allowCaptureGap() }
 
-    /// A shard's absolute times were set back.
-    package func noteStepBack(at time: UInt64) { history.stepsBack.append(time) }
+    package func note(_ corrections: CorrectionRecord) { history.corrections = corrections }
 
     package func start() {
         for (client, role) in Self.roles.enumerated() {
