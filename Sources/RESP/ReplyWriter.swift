@@ -36,8 +36,6 @@ package struct ReplyWriter: ~Copyable, Sendable {
     /// Whether errors are counted. Not for the parts that a client's request was split into: what the
     /// client is answered counts.
     package private(set) var countsErrors = true
-    /// Whether ``replyErrors`` belongs to this reply. A flag is cheaper to reset than the array.
-    private var hasReplyErrors = false
     /// The errors that have been counted since ``begin(version:isDiscarding:countsErrors:)``, and where they are in ``buffer``.
     private var replyErrors: [(offset: Int, code: String)] = []
     /// How many errors have been written, and not dropped.
@@ -60,7 +58,7 @@ package struct ReplyWriter: ~Copyable, Sendable {
         self.version = version
         self.isDiscarding = isDiscarding
         self.countsErrors = countsErrors
-        hasReplyErrors = false
+        if !replyErrors.isEmpty { settleErrors() }
         replyStart = buffer.count
         isTooLong = false
     }
@@ -190,9 +188,12 @@ package struct ReplyWriter: ~Copyable, Sendable {
         if errorCounts.count < errorCodeLimit || errorCounts[code] != nil {
             errorCounts[code, default: 0] += 1
         }
-        if !exchange(&hasReplyErrors, with: true) { replyErrors.removeAll() }
         replyErrors.append((buffer.count, code))
     }
+
+    /// The reply's errors stay counted, and the memory for undoing that is freed.
+    @inline(never)
+    private mutating func settleErrors() { replyErrors = [] }
 
     @inline(never)
     private mutating func uncountErrors() {
@@ -207,14 +208,14 @@ package struct ReplyWriter: ~Copyable, Sendable {
 
     /// Removes what has been written of the reply. Its errors no longer count, since no client gets them.
     package mutating func dropReply() {
-        if hasReplyErrors { uncountErrors() }
+        if !replyErrors.isEmpty { uncountErrors() }
         buffer.truncate(to: replyStart)
         isTooLong = false
     }
 
     /// Removes the reply, and hands it out. A large one that is alone in ``buffer`` isn't copied.
     package mutating func takeReply() -> [UInt8] {
-        hasReplyErrors = false
+        if !replyErrors.isEmpty { settleErrors() }
         defer { dropReply() }
         return replyStart == 0 && buffer.count >= largeByteCount
             ? buffer.take() : [UInt8](copying: buffer.span.extracting(replyStart...))
