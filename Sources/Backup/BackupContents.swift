@@ -14,6 +14,7 @@ package struct BackupSummary: Equatable, Sendable {
 
     package internal(set) var header: BackupHeader
     package internal(set) var shards: [BackupShard] = []
+    fileprivate(set) var clocks: [RestoreClocks.Source] = []
     package internal(set) var rows: [Row] = []
     /// Keys that have more than a restore can write.
     package internal(set) var tooLarge: [Key] = []
@@ -134,6 +135,7 @@ enum BackupContents {
                     try visit(piece, database)
                 }
                 if let scripts = shard?.scripts.take() { summary.add(scripts) }
+                if let clock = shard?.clock.take() { summary.clocks.append(clock) }
                 continue
             }
             throw .corrupt("its parts are out of order before byte \(reader.offset)")
@@ -153,6 +155,7 @@ struct ShardReader {
     private var isBehindFirstBlock = false
     /// Those of the first block, until they are taken.
     var scripts: ScriptStore?
+    var clock: RestoreClocks.Source?
 
     init(_ shard: BackupShard, shifting deadlineShift: DeadlineShift? = nil) {
         self.deadlineShift = deadlineShift
@@ -191,6 +194,9 @@ struct ShardReader {
                         in: blocks.pending, at: block, featureVersion: blocks.featureVersion)
                 else { throw corrupt("first block") }
                 scripts = found.scripts
+                clock = RestoreClocks.Source(
+                    time: shard.time, wallTime: found.correction.wallTime(of: shard.time),
+                    lastToken: found.lastToken)
                 deadlineShift = deadlineShift?.ofShard(with: found.correction)
                 begin(found.correction)
             }

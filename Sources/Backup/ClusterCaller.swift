@@ -46,7 +46,7 @@ final class ClusterCaller: ShardSource {
     private var failure: BackupFailure?
     private var knownCorrection: ClockCorrection?
     /// Marks the last part of each value. Must be set before the first write.
-    var lastWord = Array("LAST".utf8)
+    var lastWords = words("LAST")
     /// When the bytes so far are within the limit.
     private var due = ContinuousClock.now
 
@@ -173,7 +173,7 @@ final class ClusterCaller: ShardSource {
     private func pipeline(to address: Address, hasTerms: Bool) -> WritePipeline {
         for pipeline in pipelines where pipeline.address == address { return pipeline }
         let pipeline = WritePipeline(
-            to: address, options: [lastWord] + (keepsExisting ? words("NX 0") : []),
+            to: address, options: lastWords + (keepsExisting ? words("NX 0") : []),
             hasTerms: hasTerms)
         pipelines.append(pipeline)
         return pipeline
@@ -372,11 +372,14 @@ final class ClusterCaller: ShardSource {
     }
 
     /// How many keys all shards have, and the time of the one whose clock is the furthest behind.
-    func totals() throws(BackupFailure) -> (keyCount: Int, time: Int64) {
-        var totals = (keyCount: 0, time: Int64.max)
+    func totals() throws(BackupFailure) -> (keyCount: Int, time: Int64, wallTime: Int64) {
+        var totals = (keyCount: 0, time: Int64.max, wallTime: Int64.max)
         try forEachShard { slot throws(BackupFailure) in
             let shard = try shardFacts(of: slot)
-            totals = (totals.keyCount + shard.keyCount, min(totals.time, shard.time))
+            totals = (
+                totals.keyCount + shard.keyCount, min(totals.time, shard.time),
+                min(totals.wallTime, shard.correction.wallTime(of: shard.time))
+            )
             return shard
         }
         return totals

@@ -77,7 +77,7 @@ package final class Importer {
         let facts = try caller.clusterFacts()
         let zero = isSharded ? .sharded : DatabaseZero.kind(in: facts.parameters) ?? .whole(0)
         // The cluster's clock says what has expired: this machine's may be ahead.
-        let (keyCount, now) = try caller.totals()
+        let (keyCount, now, _) = try caller.totals()
         guard keyCount == 0 || replacesKeys else {
             throw .refused(
                 "the cluster has \(keysText(keyCount)) already, in its numbered databases or the sharded keyspace: "

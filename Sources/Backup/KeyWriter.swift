@@ -116,7 +116,7 @@ final class KeyWriter {
             WritePipeline.beginning(for: database) + [
                 key, Array("\(value.sentByteCount)".utf8), value.unsent,
             ]
-        if isLast { words.append(caller.lastWord) }
+        if isLast { words += caller.lastWords }
         if caller.keepsExisting { words += Client.words("NX \(value.transfer)") }
         words += value.terms?.arguments ?? []
         let slot = caller.slot(of: key.span, in: database)

@@ -9,9 +9,6 @@ import Topology
 
 /// Restores a backup: writes every key to a cluster, as clients write.
 package enum Restorer {
-    /// A shard's clock can trail by a few seconds after an election, which is worth waiting for.
-    private static let clockWaitMilliseconds: Int64 = 10_000
-
     /// How a restore treats a cluster that has keys.
     package enum ExistingKeys: Sendable {
         case refuse, replace, keep
@@ -96,25 +93,26 @@ package enum Restorer {
             options.keptKeys.database = zero
         }
         try options.keptKeys.check(checked.rows, isSharded: options.isSharded)
-        let (hadKeys, now) = try checkTarget(caller, facts, for: checked, selection, options)
+        let clocks = try checkTarget(caller, facts, for: checked, selection, options)
+        let (hadKeys, now) = (clocks.target.keyCount > 0, clocks.target.time)
+        let isForeign = facts.id != checked.header.clusterID
         let receipts = try takesTerms(caller, options) ? ReceiptBook(checked.header) : nil
         // One amount for all shards, so that a sharded stream's partitions still expire together.
         var deadlineShift: DeadlineShift?
         if options.extendsTTLs {
             deadlineShift = DeadlineShift(from: checked.shards.map(\.time).min() ?? now, to: now)
-        } else if facts.id != checked.header.clusterID {
+        } else if isForeign {
             deadlineShift = .convert(from: .none, to: try caller.clockCorrection())
         }
-        if facts.id != checked.header.clusterID, try accepts("FOREIGN NX 0", caller) {
-            caller.lastWord = Array("FOREIGN".utf8)
-        }
+        if isForeign { caller.lastWords = try clocks.lastWords() }
         if options.checksMemory {
             try MemoryCheck(caller, checked, options, selection, hasKeys: hadKeys)?
                 .run(input, shifting: deadlineShift, receipts, now: now)
         }
         willBegin(checked)
+        if isForeign { try clocks.raiseTokens() }
         // A cluster that has been in use may have revoked the backup's tokens, and issued greater ones.
-        let dropsTokens = caller.keepsExisting || hadKeys || facts.id == checked.header.clusterID
+        let dropsTokens = caller.keepsExisting || hadKeys || !isForeign
         if hadKeys, options.existing == .replace, selection.omitsStreams {
             warn(
                 "capture streams that --match omits get no event and no capture-gap for the restored keys: rebuild what their consumers derive"
@@ -214,12 +212,10 @@ package enum Restorer {
     }
 
     /// Fails if the cluster can't take the backup. Changes nothing.
-    ///
-    /// - Returns: Whether the cluster has keys, and its time.
     private static func checkTarget(
         _ caller: ClusterCaller, _ facts: ClusterCaller.ClusterFacts, for backup: BackupSummary,
         _ selection: KeySelection, _ options: Options
-    ) throws(BackupFailure) -> (hasKeys: Bool, time: Int64) {
+    ) throws(BackupFailure) -> RestoreClocks {
         if let reason = backup.objection(
             toDatabaseZero: DatabaseZero.kind(in: facts.parameters), isSharded: options.isSharded)
         {
@@ -232,7 +228,13 @@ package enum Restorer {
                     + "Run martlet spread --remove '\(rule)' first, or select keys without indexes by --match 'PREFIX*'"
             )
         }
-        let state = try check(caller, against: backup, existing: options.existing)
+        let clocks = try RestoreClocks(of: backup, caller)
+        guard clocks.target.keyCount == 0 || options.existing != .refuse else {
+            throw .refused(
+                "the cluster has \(keysText(clocks.target.keyCount)) already: --keep-existing restores only the missing keys, and "
+                    + "--replace also overwrites those that are in the backup")
+        }
+        try clocks.checkOrder()
         if caller.keepsExisting {
             try checkConditionalWrites(caller, for: "--keep-existing")
         } else if selection.hasNumberedStreams {
@@ -245,7 +247,7 @@ package enum Restorer {
         if backup.rows.hasDocuments {
             try caller.checkDocuments(else: "nothing was restored: the backup")
         }
-        return state
+        return clocks
     }
 
     /// Gives the backup's spread rules to a cluster without keys or rules. Returns the reason if that is refused.
@@ -266,8 +268,8 @@ package enum Restorer {
     private static func checkConditionalWrites(_ caller: ClusterCaller, for subject: String)
         throws(BackupFailure)
     {
-        guard try !accepts("NX 0", caller) else { return }
-        throw needsUpgrade(subject, to: FeatureVersion.conditionalRestore)
+        guard try !caller.accepts("NX 0") else { return }
+        throw .needsUpgrade(subject, to: FeatureVersion.conditionalRestore)
     }
 
     /// Whether the writes get ``RestoreTerms``. Fails if the options need them, and the cluster is too old.
@@ -275,31 +277,9 @@ package enum Restorer {
         throws(BackupFailure) -> Bool
     {
         guard caller.keepsExisting else { return false }
-        if try accepts("NX 0 MODE KEEP 0", caller) { return true }
+        if try caller.accepts("NX 0 MODE KEEP 0") { return true }
         guard options.keptKeys.mergesQueues || options.keptKeys.copies else { return false }
-        throw needsUpgrade("merging or copying existing keys", to: FeatureVersion.queueRestore)
-    }
-
-    private static func needsUpgrade(_ subject: String, to version: UInt16) -> BackupFailure {
-        .unavailable(
-            "nothing was restored: \(subject) needs feature version \(version). Finish upgrading the cluster first"
-        )
-    }
-
-    /// Whether all shards know these options of `BACKUP.WRITE`. Each gets a part that follows no other, which changes nothing.
-    private static func accepts(_ options: String, _ caller: ClusterCaller) throws(BackupFailure)
-        -> Bool
-    {
-        var areKnown = true
-        try caller.forEachShard { slot throws(BackupFailure) in
-            let key = Array("{".utf8) + slot.shortestTag + Array("}".utf8)
-            let reply = try caller.ask(
-                WritePipeline.beginning(for: .sharded) + [key] + words("1 x \(options)"), slot: slot
-            )
-            if case .error(let error) = reply, error.hasPrefix("ERR syntax") { areKnown = false }
-            return try caller.shardFacts(of: slot)
-        }
-        return areKnown
+        throw .needsUpgrade("merging or copying existing keys", to: FeatureVersion.queueRestore)
     }
 
     /// Before any key: a cluster of a lower feature version refuses them.
@@ -325,34 +305,6 @@ package enum Restorer {
                 "no key was restored: the cluster refuses the backup's scripts or functions: \(error)"
             )
         }
-    }
-
-    /// Makes sure that nothing is overwritten unasked, and that the cluster's time is not behind the backup's: tokens of
-    /// locks, and IDs in streams, must be greater than those that were given out before.
-    ///
-    /// - Returns: Whether the cluster has keys, and its time.
-    private static func check(
-        _ caller: ClusterCaller, against backup: BackupSummary, existing: ExistingKeys
-    ) throws(BackupFailure) -> (hasKeys: Bool, time: Int64) {
-        var (keyCount, earliest) = try caller.totals()
-        let mayLead = backup.header.parameters.value(named: DurabilityRules.parameterName) != nil
-        let lead = mayLead ? ShardDurability.tokenLeadMilliseconds : 0
-        let latest = (backup.shards.map(\.time).max() ?? 0) + lead
-        if earliest < latest, latest - earliest <= clockWaitMilliseconds + lead {
-            ClusterCaller.sleep(.milliseconds(latest - earliest + 100))
-            (keyCount, earliest) = try caller.totals()
-        }
-        guard keyCount == 0 || existing != .refuse else {
-            throw .refused(
-                "the cluster has \(keysText(keyCount)) already: --keep-existing restores only the missing keys, and "
-                    + "--replace also overwrites those that are in the backup")
-        }
-        guard earliest >= latest else {
-            throw .refused(
-                "the cluster's clock is \((latest - earliest) / 1000 + 1) s behind the time of the backup: "
-                    + "correct the nodes' clocks first")
-        }
-        return (keyCount > 0, earliest)
     }
 
     private static func setParameters(

@@ -10,10 +10,10 @@ package enum DeadlineShift: Sendable {
 
     package static var toWallTime: Self { .convert(from: .none, to: .none) }
 
-    /// An extension from one time to another, both in milliseconds since the epoch.
+    /// An extension from one shard's time to another's, both in milliseconds since the epoch. The second may be the earlier one.
     package init(from start: Int64, to end: Int64) {
         let start = min(max(0, start), Self.horizon)
-        self = .extend(start: start, milliseconds: min(max(start, end), Self.horizon) - start)
+        self = .extend(start: start, milliseconds: min(max(1, end), Self.horizon) - start)
     }
 
     /// The shift for the snapshot of a shard with that correction; `nil` if it moves nothing.
@@ -26,7 +26,7 @@ package enum DeadlineShift: Sendable {
         guard deadline > 0, deadline < Self.horizon else { return deadline }
         switch self {
         case .extend(let start, let milliseconds):
-            return deadline > start ? deadline + milliseconds : deadline
+            return deadline > start ? deadline + milliseconds : min(deadline, start + milliseconds)
         case .convert(let source, let target):
             return target.positiveStamp(of: source.positiveWallTime(of: deadline))
         }

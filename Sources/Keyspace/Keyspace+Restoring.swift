@@ -28,6 +28,7 @@ extension Keyspace {
     ///   - isLast: Whether nothing more follows.
     ///   - key: The key that `place` was looked up for.
     ///   - place: Where the key is or belongs.
+    ///   - foreignShift: For a value from another cluster: how far this shard's clock is ahead of that one's, in milliseconds.
     ///   - featureVersion: The shard's feature version.
     /// - Returns: `false` when the parts before aren't there: they were lost, or the value is complete already. Nothing
     ///   has changed then.
@@ -36,7 +37,8 @@ extension Keyspace {
     @discardableResult
     package mutating func restore(
         _ records: [UInt8], from offset: Int = 0, isLast: Bool = true, of key: Span<UInt8>,
-        at place: inout Place, featureVersion: UInt16 = FeatureVersion.newest
+        at place: inout Place, foreignShift: Int64? = nil,
+        featureVersion: UInt16 = FeatureVersion.newest
     ) throws(DecodingFailure) -> Bool {
         switch try takePart(
             records, from: offset, isLast: isLast, under: key, at: &place, until: Self.noDeadline,
@@ -45,12 +47,13 @@ extension Keyspace {
         case .outOfOrder: return false
         case .stored: return true
         case .last(let value):
-            put(try finish(value, of: key, byteCount: offset + records.count), at: &place)
+            let entry = try finish(value, of: key, byteCount: offset + records.count)
+            put(adopt(entry, as: key, foreignShift: foreignShift, now: place.now), at: &place)
             return true
         }
     }
 
-    /// Like ``restore(_:from:isLast:of:at:featureVersion:)``, but leaves an existing key alone.
+    /// Like ``restore(_:from:isLast:of:at:foreignShift:featureVersion:)``, but leaves an existing key alone.
     ///
     /// Parts accumulate under the ``StagingKey`` of `transfer`, a number that is unique to this value. Only the last part
     /// touches `key`. Locks and cache leases are not restored: a later holder may have come and gone, and their
@@ -61,7 +64,7 @@ extension Keyspace {
     /// - Returns: `nil` if the earlier parts are missing.
     package mutating func restoreIfAbsent(
         _ records: [UInt8], from offset: Int, isLast: Bool, of key: Span<UInt8>, in slot: SlotID,
-        transfer: Int64, terms: RestoreTerms? = nil, isForeign: Bool = false, now: Int64,
+        transfer: Int64, terms: RestoreTerms? = nil, foreignShift: Int64? = nil, now: Int64,
         featureVersion: UInt16
     ) throws(DecodingFailure) -> RestoreResult? {
         let stagingKey = StagingKey.name(in: slot, transfer: transfer)
@@ -92,12 +95,33 @@ extension Keyspace {
         case .last(let value): entry = try finish(value, of: key, byteCount: offset + records.count)
         }
         remove(&staged)
-        if isForeign, entry.type == .stream { entry.stream.adopt(clockCorrection) }
-        let result = admit(entry, as: key, mode, now: now, featureVersion: featureVersion)
+        let result = admit(
+            adopt(entry, as: key, foreignShift: foreignShift, now: now), as: key, mode, now: now,
+            featureVersion: featureVersion)
         if [.written, .merged, .mergedIntoQueue].contains(result) {
             receipt?.write(mode, in: &self, now: now)
         }
         return result
+    }
+
+    /// Moves the times inside another cluster's value to this shard's clock. The sender has converted its TTLs.
+    ///
+    /// - Returns: `entry`, or its replacement.
+    private mutating func adopt(
+        _ entry: Entry, as key: Span<UInt8>, foreignShift: Int64?, now: Int64
+    ) -> Entry {
+        guard let foreignShift else { return entry }
+        if entry.type == .stream { entry.stream.adopt(shift: foreignShift, now: now) }
+        guard foreignShift != 0 else { return entry }
+        let clock = ClockShift(milliseconds: foreignShift, sourceTime: .min, targetTime: .min)
+        if entry.type == .stream { shiftGroupTimes(of: entry, by: foreignShift) }
+        guard entry.type.isBytes else { return entry }
+        if let mark = entry.mark { entry.mark = clock.convert(mark) }
+        guard let value = clock.convert(entry.value, of: entry.type) else { return entry }
+        let converted = makeString(key, value.span, entry.type, capacity: value.count)
+        converted.deadline = clock.convert(entry.deadline)
+        bury(entry)
+        return converted
     }
 
     /// Gives a key the complete value `entry`, merges the two, or frees `entry`.

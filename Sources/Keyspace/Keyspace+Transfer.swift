@@ -174,17 +174,22 @@ extension Keyspace {
                     entry.collection.deadlines.value.copy(converting: clock.convert))
             }
         }
-        if entry.type == .stream, clock.milliseconds != 0, entry.stream.groupCount > 0 {
-            for number in 0..<entry.stream.groupCount {
-                shiftTimes(of: &entry.stream[group: number], by: clock.milliseconds)
-            }
-            entry.stream.parts.value.findGroupsDue()
+        if entry.type == .stream {
+            shiftGroupTimes(of: entry, by: clock.milliseconds)
+            entry.stream.rebaseClock(by: clock)
         }
-        if entry.type == .stream { entry.stream.rebaseClock(by: clock) }
         entry.deadline = clock.convert(header.deadline)
         var place = locate(key, now: clock.targetTime)
         put(entry, at: &place)
         entry.use = header.use
+    }
+
+    func shiftGroupTimes(of entry: Entry, by shift: Int64) {
+        guard shift != 0, entry.stream.groupCount > 0 else { return }
+        for number in 0..<entry.stream.groupCount {
+            shiftTimes(of: &entry.stream[group: number], by: shift)
+        }
+        entry.stream.parts.value.findGroupsDue()
     }
 
     /// Keeps idle times, acknowledgement timeouts, backoffs and the rate limit. A delivery time of 0 is no time.

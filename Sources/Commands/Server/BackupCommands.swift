@@ -26,7 +26,7 @@ package enum BackupCommands {
             flags: [.admin, .noScript, .noMulti], featureVersion: FeatureVersion.backupRecords,
             does: .server(.long), body: .session(.backupRecord)),
         Command(
-            "BACKUP.WRITE database key:string offset:integer records [LAST | FOREIGN] [NX transfer:integer] [MODE mode receipt:integer]",
+            "BACKUP.WRITE database key:string offset:integer records [LAST | FOREIGN shift:integer | TOKENS unix-time-milliseconds:integer] [NX transfer:integer] [MODE mode receipt:integer]",
             "Gives a key what a snapshot holds of it.",
             since: "0.1.0", group: .server, complexity: "O(N) for N bytes.",
             flags: [.admin, .noScript, .denyOOM, .coordinates], categories: [.write],
@@ -64,6 +64,19 @@ package enum BackupCommands {
         return RestoreTerms(mode: mode, receipt: try request[index + 2].integerArgument())
     }
 
+    /// The number behind `option`, if that is the request's first one.
+    private static func milliseconds(
+        after option: StaticString, in request: borrowing Request,
+        _ context: borrowing ExecutionContext
+    ) throws(CommandError) -> Int64? {
+        guard request.count > 6, context.featureVersion >= FeatureVersion.clockCorrections,
+            request[5].equalsIgnoringCase(option)
+        else { return nil }
+        let number = try request[6].integerArgument()
+        guard number.magnitude <= ClockCorrection.timeLimit.magnitude else { throw .notInteger }
+        return number
+    }
+
     static let write: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         guard try database(request[1]) == context.database else {
             throw CommandError("ERR the key is for another database")
@@ -74,12 +87,16 @@ package enum BackupCommands {
             throw CommandError(
                 "ERR a key of more than \(Keyspace.restoredByteLimit >> 20) MB can't be restored")
         }
+        // It writes no key, and only raises the shard's fencing tokens above those of a backup.
+        if let time = try milliseconds(after: "tokens", in: request, context) {
+            guard time >= 0, request.count == 7 else { throw .syntax }
+            context.shard.lastToken = max(context.shard.lastToken, UInt64(time) * 1000)
+            return reply.ok()
+        }
         // The last part of another cluster's value.
-        let isForeign =
-            request.count > 5 && context.featureVersion >= FeatureVersion.clockCorrections
-            && request[5].equalsIgnoringCase("foreign")
-        let isLast = isForeign || request.count > 5 && request[5].equalsIgnoringCase("last")
-        let next = isLast ? 6 : 5
+        let shift = try milliseconds(after: "foreign", in: request, context)
+        let isLast = shift != nil || request.count > 5 && request[5].equalsIgnoringCase("last")
+        let next = shift != nil ? 7 : isLast ? 6 : 5
         let terms = try terms(in: request, at: next + 2, context)
         var transfer: Int64?
         if request.count > next {
@@ -105,12 +122,12 @@ package enum BackupCommands {
                 result = try keyspace.restoreIfAbsent(
                     records, from: offset, isLast: isLast, of: request[2],
                     in: context.slot ?? SlotID(key: request[2]), transfer: transfer,
-                    terms: terms, isForeign: isForeign, now: place.now,
+                    terms: terms, foreignShift: shift, now: place.now,
                     featureVersion: context.featureVersion)
                 place = context.locate(request[2], in: keyspace)
             } else if try keyspace.restore(
                 records, from: offset, isLast: isLast, of: request[2], at: &place,
-                featureVersion: context.featureVersion)
+                foreignShift: shift, featureVersion: context.featureVersion)
             {
                 result = .written
             }
@@ -122,10 +139,9 @@ package enum BackupCommands {
             throw CommandError("NOPARTS the parts before this one are not here, or not any more")
         }
         if result == .written, isLast, place.type == .stream {
-            let (stream, correction) = (keyspace.findStream(at: place), keyspace.clockCorrection)
-            if isForeign { keyspace[stream].adopt(correction) }
             keyspace.noteRestore(
-                of: stream, now: context.now, featureVersion: context.featureVersion)
+                of: keyspace.findStream(at: place), now: context.now,
+                featureVersion: context.featureVersion)
         }
         // The next one must be greater than those that the backup's cluster has given out.
         context.shard.lastToken = max(context.shard.lastToken, keyspace.greatestToken(at: place))

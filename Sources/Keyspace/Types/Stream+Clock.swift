@@ -32,9 +32,11 @@ extension Stream {
         parts.value.clock = clock
     }
 
-    /// The stream has come from another cluster, so its IDs count as wall times.
-    package mutating func adopt(_ shard: ClockCorrection) {
-        if !parts.isEmpty, partition == nil { parts.value.clock = keepsClock ? shard : .none }
+    /// The stream has come from a cluster whose clock is `shift` milliseconds behind the stamp `now`. A clock that it keeps runs on.
+    mutating func adopt(shift: Int64, now: Int64) {
+        guard !parts.isEmpty, partition == nil else { return }
+        let time = keepsClock ? parts.value.clock.wallTime(of: now - shift) : now
+        parts.value.clock = time == now ? .none : ClockCorrection(wallTime: time, at: now)
     }
 
     /// The stream has come from another shard: a correction that it keeps continues on this shard's clock.
@@ -117,6 +119,10 @@ extension Keyspace {
         self[stream].nextID(now: self[stream].clock(under: clockCorrection).wallTime(of: now))
     }
 
+    package func hasRecurringEntries(_ key: Span<UInt8>) -> Bool {
+        locate(key, now: .min).entry?.hasRecurringEntries ?? false
+    }
+
     /// Adopts a new correction of the shard at the stamp `now`.
     ///
     /// - Complexity: O(listed keys + recurring entries).
@@ -125,11 +131,7 @@ extension Keyspace {
         var streams: [Entry] = []
         var budget = Int.max
         _ = expiries.forEachThatMayBeListed(from: 0, budget: &budget) { entry in
-            if entry.type == .stream, entry.stream.scheduledCount > 0,
-                entry.stream.parts.value.schedule.value.recurringCount > 0
-            {
-                streams.append(entry)
-            }
+            if entry.hasRecurringEntries { streams.append(entry) }
             return 1
         }
         changes.areHeard = false
@@ -137,5 +139,12 @@ extension Keyspace {
             self[StreamPlace(entry: entry, generation: generation)]
                 .followStep(from: old, to: new, now: now)
         }
+    }
+}
+
+extension Entry {
+    fileprivate var hasRecurringEntries: Bool {
+        type == .stream && stream.scheduledCount > 0
+            && stream.parts.value.schedule.value.recurringCount > 0
     }
 }

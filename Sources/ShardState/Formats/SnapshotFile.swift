@@ -68,9 +68,11 @@ package struct ShardHead: ~Copyable {
     /// What a reader of backups needs.
     package static func read(
         in bytes: [UInt8], at block: Range<Int>, featureVersion: UInt16
-    ) throws(DecodingFailure) -> (scripts: ScriptStore, correction: ClockCorrection) {
+    ) throws(DecodingFailure) -> (
+        scripts: ScriptStore, correction: ClockCorrection, lastToken: UInt64
+    ) {
         let head = try ShardHead(bytes, in: block, featureVersion: featureVersion)
-        return (head.scripts, head.clockCorrection)
+        return (head.scripts, head.clockCorrection, head.lastToken)
     }
 
     fileprivate init(_ bytes: [UInt8], in block: Range<Int>, featureVersion: UInt16)
