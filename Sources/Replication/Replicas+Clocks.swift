@@ -60,7 +60,7 @@ extension Replicas {
                 || machine.scriptClock.hasStrayLead(at: wall)
             guard isOff, clockWatch.confirms(errorOf: shards[index].group),
                 shards[index].canPropose(now: now), !shards[index].isHalted,
-                !shards[index].isExpiring
+                !shards[index].isExpiring, !machine.hasScheduleInLoan
             else { continue }
             var bytes: [UInt8] = []
             ClockCorrection(wallTime: wall, at: stamp).encode(into: &bytes)

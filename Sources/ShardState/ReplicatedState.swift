@@ -157,6 +157,9 @@ extension ReplicatedState {
         if entry.beginsForcedTerm {
             let lead = durability.epoch == 0 ? 0 : UInt64(ShardDurability.tokenLeadMilliseconds)
             let time = payload.span.littleEndian(UInt64.self, at: 0) &+ lead
+            if featureVersion >= FeatureVersion.clockCorrections {
+                skipTokens(beyondWallTime: time, stamp: entry.stamp)
+            }
             lastToken = max(lastToken, time &* 1000)
         } else if entry.followsPowerFailure, fault != .tokensFallWithPeriodicEntries {
             let lead = UInt64(ShardDurability.horizonMilliseconds) * 1000

@@ -85,6 +85,25 @@ struct SlicedLoanTests {
         }
     }
 
+    @Test("a recurring job that a clock step skips comes once, also if its stream was lent")
+    func clockStep() throws {
+        let (stream, day) = ("cache:{a}jobs", 86_400_000)
+        let time = Int(ask(["TIME"]).split(separator: "\r\n")[2]) ?? 0
+        let offset = (time * 1000 + 1_800_000) % day
+        _ = ask(["STREAM.EVERY", stream, "daily", "\(day)", "OFFSET", "\(offset)", "*", "n", "1"])
+        rig.delivers = { _, _, message in
+            message.group != GroupID(1) || machine(on: 1, group: 2)?.ledger.isEmpty != false
+        }
+        rig.receive([["EVAL", "return redis.call('INCR', KEYS[2])", "2", stream, "n"]], on: client)
+        rig.advance(milliseconds: 100)
+        try require(machine(on: 1, group: 2)?.ledger.isEmpty == false)
+        for node in 0..<3 { rig.tell(node, .clockError(-3_600_000)) }
+        rig.advance(milliseconds: 5000)
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 10_000)
+        expect(ask(["XLEN", stream]), equals: ":1\r\n")
+    }
+
     /// Sends `request` once `group` has staged ten slices, and returns how many it has when the reply arrives.
     private func stagedCount(
         in group: UInt32, whenAnswering request: [String], after earlier: [String]? = nil

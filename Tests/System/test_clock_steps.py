@@ -111,6 +111,10 @@ def test_one_wrong_clock_is_reported_and_changes_nothing(tmp_path):
         wait_until(lambda: not any(reports(node) for node in nodes.nodes), 30, "the report ends")
 
 
+def address(nodes):
+    return f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}"
+
+
 def martlet(*words):
     subprocess.run([harness.MARTLET, *map(str, words)], check=True, timeout=120, capture_output=True)
 
@@ -118,9 +122,6 @@ def martlet(*words):
 @pytest.mark.parametrize("error", [-HOUR, HOUR])
 def test_files_and_dumps_have_wall_times(tmp_path, error):
     """Half an hour is left of each TTL, so a deadline that is not converted has passed or is an hour late."""
-    def address(nodes):
-        return f"--connect=127.0.0.1:{nodes.nodes[0]['cluster_port']}"
-
     def assert_lives(client):
         left = [client.run("PTTL", "key"), *client.run("HPTTL", "hash", "FIELDS", 1, "field")]
         assert left == pytest.approx([deadline - now()] * 2, abs=LIFE / 200 + 10_000)
@@ -146,8 +147,68 @@ def test_files_and_dumps_have_wall_times(tmp_path, error):
         for one, other in ((source, target), (target, source)):
             other.run("RESTORE", "hash", 0, one.run("DUMP", "hash"), "REPLACE")
             assert_lives(other)
-        # A restore needs a target whose own clock is not behind the backup's.
-        (older, _), (newer, client) = sorted([(corrected, source), (plain, target)], key=lambda pair: (pair[0] is corrected) == (error > 0))
-        martlet("backup", address(older), "--out", tmp_path / "backup")
-        martlet("restore", tmp_path / "backup", address(newer), "--replace")
-        assert_lives(client)
+
+
+@pytest.mark.parametrize("error", [-HOUR, HOUR])
+def test_a_restore_keeps_times_and_tokens_between_any_clocks(tmp_path, error):
+    """The backup goes from a corrected cluster to two ordinary ones in turn, and back. One of these is an hour behind the last by its own clock."""
+    def acquire(client, name, milliseconds=1):
+        return client.run("LOCK.ACQUIRE", name, "owner", "PX", milliseconds)
+
+    clock = Clock(tmp_path / "clock", error)
+    with contextlib.ExitStack() as stack:
+        with clock.applied():
+            clusters = [stack.enter_context(harness.cluster(1))]
+        source = stack.enter_context(Connection(clusters[0].nodes[0]["plain_port"]))
+        source.run("STREAM.SET", "log", "MAXAGE", LIFE)
+        source.run("XADD", "log", "*", "line", 1)
+        martlet("backup", address(clusters[0]), "--out", tmp_path / "early")
+        clock.set(0)
+        wait_until(lambda: is_present(lambda: source.run(*TIME)), 60, "TIME follows the clock")
+        martlet("restore", tmp_path / "early", address(clusters[0]), "--replace")
+        clusters += [stack.enter_context(harness.cluster(1)) for _ in range(2)]
+
+        source.run("XADD", "log", "DELAY", LIFE, "*", "line", 2)
+        source.run("SET", "key", 1, "PX", LIFE)
+        acquire(source, "lock", LIFE)
+        source.run("RATE.LIMIT", "limit", 1, LIFE)
+        source.run("STREAM.SET", "jobs", "GROUP", "workers", "ACKWAIT", LIFE)
+        source.run("XADD", "jobs", "*", "job", 1)
+        source.run("XREADGROUP", "GROUP", "workers", "me", "STREAMS", "jobs", ">")
+        for number, (old, new) in enumerate(zip(clusters, clusters[1:] + clusters[:1], strict=True)):
+            martlet("backup", address(old), "--out", tmp_path / f"{number}")
+            # Database 1 has no lock whose token the restore would bring.
+            with Connection(old.nodes[0]["plain_port"], 1) as client:
+                token = acquire(client, f"late:{number}")
+            with Connection(new.nodes[0]["plain_port"]) as client:
+                client.run("FLUSHALL")
+                martlet("restore", tmp_path / f"{number}", address(new))
+                assert [client.run("PTTL", key) for key in ("key", "lock")] == pytest.approx([LIFE] * 2, abs=120_000)
+                assert client.run("RATE.LIMIT", "limit", 1, LIFE)[:3] == [0, 0, pytest.approx(LIFE, abs=180_000)]
+                (_, consumer, idle, _), = client.run("XPENDING", "jobs", "workers", "-", "+", 1)
+                assert consumer == b"me" and 0 < idle < 120_000
+                assert client.run("XLEN", "log") == len(client.run("STREAM.SCHEDULED", "log", "-", "+")) == 1
+            with Connection(new.nodes[0]["plain_port"], 1) as client:
+                assert acquire(client, f"new:{number}") > token
+
+
+def test_tokens_rise_after_a_forced_recovery_of_a_node_that_missed_the_correction(tmp_path):
+    clock = Clock(tmp_path / "clock", HOUR)
+    with clock.applied(), harness.cluster(3) as nodes:
+        survivor = nodes.nodes[2]
+        with Connection(survivor["plain_port"]) as client:
+            client.run("SET", "key", 1)
+        nodes.wait_settled()
+        nodes.kill(3)
+        # The others' shards stay an hour ahead. After a reboot, the survivor couldn't tell for how long they have run on.
+        clock.set(0)
+        with Connection(nodes.nodes[0]["plain_port"]) as client:
+            wait_until(lambda: is_present(lambda: client.run(*TIME)), 60, "TIME follows the clocks")
+            lost = client.run("LOCK.ACQUIRE", "lock", "owner", "PX", 1)
+        nodes.kill(1)
+        nodes.kill(2)
+        nodes.restart(3)
+        words = [harness.MARTLET, "cluster", "recover", "--yes", f"--connect=127.0.0.1:{survivor['admin_port']}"]
+        wait_until(lambda: subprocess.run(words, capture_output=True, timeout=120).returncode == 0, 60, "the survivor recovers")
+        with Connection(survivor["plain_port"]) as client:
+            assert client.run("LOCK.ACQUIRE", "lock", "rival", "PX", 1) > lost + 24 * HOUR * 10**6
