@@ -28,6 +28,17 @@ extension NodeSettings {
         return Address(host: advertisedHost, port: listener.port)
     }
 
+    /// Opens the replica port beside the Sentinel port, because StackExchange.Redis reorders commands without it.
+    ///
+    /// With `advertise.plain`, ports are mapped, so clients could not reach it.
+    mutating func addReplicaListener() {
+        guard sentinelListen != nil, plainAdvertise == nil, let plainListen else { return }
+        let (port, overflows) = plainListen.port.addingReportingOverflow(10_000)
+        let others = [clusterListen, peerListen, adminListen, sentinelListen, metricsListen]
+        guard !overflows, !others.contains(where: { $0?.port == port }) else { return }
+        replicaListen = Address(host: plainListen.host, port: plainListen.port == 0 ? 0 : port)
+    }
+
     /// Lets a node without seeds use wildcard listeners without `advertise.host`.
     mutating func advertiseInterfaceIfAlone() {
         guard cluster.seeds.isEmpty, advertisedHost == nil else { return }

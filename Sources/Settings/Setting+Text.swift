@@ -84,7 +84,7 @@ extension Setting {
         case (_, let addresses as [Address]): list(addresses.map { "\($0)" })
         case (_, let names as [String]): names.count == 1 ? quoted(names[0]) : list(names)
         case (.optionalByteCount, _): quoted("auto")
-        case (.optionalListener, _): quoted("off")
+        case (.optionalListener, _) where absence == nil: quoted("off")
         default: nil
         }
     }

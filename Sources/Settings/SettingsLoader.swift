@@ -41,6 +41,18 @@ extension NodeSettings {
         }
         redis.confineDefaultBind(in: &settings, origin: loader.origin(of:))
         redis.confineImageListeners(in: &settings, origin: loader.origin(of:))
+        if !isProxy, loader.origin(of: "listen.replica") == .standard {
+            settings.addReplicaListener()
+            if settings.sentinelListen != nil, settings.plainListen != nil,
+                settings.replicaListen == nil
+            {
+                settings.warnings.append(
+                    SettingWarning(
+                        key: "listen.replica",
+                        "no port can be derived from listen.plain, and StackExchange.Redis reorders commands without one. "
+                            + "Set it, or set it to \"off\""))
+            }
+        }
         if !isProxy { settings.advertiseInterfaceIfAlone() }
         let isDefault = ["listen.cluster", "listen.peer", "listen.admin", "cluster.secret"]
             .allSatisfy { loader.origin(of: $0) == .standard }

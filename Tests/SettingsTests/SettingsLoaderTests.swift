@@ -38,6 +38,24 @@ private let accessChoices = """
 
 @Suite("Settings")
 struct SettingsLoaderTests {
+    @Test(
+        "the Sentinel port opens the replica port, unless that is off, taken or mapped",
+        arguments: [
+            ([], "127.0.0.1:16379"), (["--listen.plain=127.0.0.2:6400"], "127.0.0.2:16400"),
+            (["--listen.replica=127.0.0.1:6380"], "127.0.0.1:6380"),
+            (["--listen.replica=off"], nil), (["--listen.sentinel=off"], nil),
+            (["--listen.sentinel=127.0.0.1:16379"], nil), (["--listen.plain=127.0.0.1:60000"], nil),
+            (["--advertise.plain=127.0.0.1:6400"], nil),
+        ] as [([String], String?)])
+    func replicaPort(flags: [String], address: String?) throws {
+        let settings = try load("[listen]\nsentinel = \"127.0.0.1:26379\"", flags: flags)
+        expect(settings.replicaListen.map { "\($0)" }, equals: address)
+        let isUnwanted = flags.contains { $0.hasSuffix("=off") }
+        expect(
+            settings.warnings.map(\.key),
+            equals: address == nil && !isUnwanted ? ["listen.replica"] : [])
+    }
+
     @Test("are the defaults without a file or flags")
     func defaults() throws {
         try expect(NodeSettings.load(file: nil), equals: .standard)

@@ -95,6 +95,7 @@ def test_only_the_trial_shares_hosts():
 def test_the_replica_port_opens_with_the_sentinel_port():
     assert "MARTLET_LISTEN_REPLICA" not in variables(render())
     assert variables(render(sentinel={"enabled": True}))["MARTLET_LISTEN_REPLICA"] == "[::]:6380"
+    assert variables(render(sentinel={"enabled": True, "replicaReads": False}))["MARTLET_LISTEN_REPLICA"] == "off"
 
 
 def test_the_client_service_can_be_a_load_balancer():

@@ -171,6 +171,9 @@ package struct NodeSettings: Equatable, Sendable {
             """)
         replicaListen = table.declare(
             "listen.replica", .optionalListener, default: nil,
+            absence:
+                "listen.plain with 10000 added to its port, if listen.sentinel is set and advertise.plain is not",
+            example: "\"127.0.0.1:6380\"",
             "The replica port: a read-only standalone port, which Sentinel clients see as a replica."
         )
         peerListen = table.declare(

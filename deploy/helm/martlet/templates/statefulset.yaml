@@ -114,9 +114,7 @@ spec:
             {{- if .Values.sentinel.auth }}
             - {name: MARTLET_SENTINEL_PASSWORD, value: "file:/run/secrets/martlet/sentinel-password"}
             {{- end }}
-            {{- if .Values.sentinel.replicaReads }}
-            - {name: MARTLET_LISTEN_REPLICA, value: "[::]:6380"}
-            {{- end }}
+            - {name: MARTLET_LISTEN_REPLICA, value: {{ ternary "[::]:6380" "off" .Values.sentinel.replicaReads | quote }}}
             {{- end }}
             # The nodes that bootstrap the cluster. It stays like this when there are more replicas later.
             - name: MARTLET_CLUSTER_SEEDS
