@@ -185,6 +185,8 @@ package enum FeatureVersion {
     package static let reportedDurability: UInt16 = 17
     /// Absolute times follow the nodes' wall clocks by a logged correction.
     package static let clockCorrections: UInt16 = 17
+    /// `STREAM.REDRIVE` stops before `MAXLEN` would remove a job.
+    package static let losslessRedrive: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -180,6 +180,27 @@ import Testing
         expect(Self.take("c", &runner), equals: [1])
     }
 
+    @Test("dead letters come back only as far as MAXLEN has room", arguments: ["ALL", "UNACKED"])
+    func redriveIntoLimit(keep: String) {
+        var runner = CommandRunner()
+        runner.featureVersion = FeatureVersion.newest
+        _ = runner.run("STREAM.SET s KEEP \(keep) MAXLEN 3 GROUP g")
+        for number in 1...5 {
+            _ = runner.run("XADD s \(number) n \(number)")
+            expect(Self.take("c", &runner), equals: [number])
+            _ = runner.run("XNACK s g FATAL IDS 1 \(number)")
+        }
+        _ = runner.run("XADD s 6 n 6")
+        expect(runner.run("STREAM.REDRIVE s"), equals: ":2\r\n")
+        expect(
+            runner.run("STREAM.REDRIVE s").hasPrefix("-ERR the stream has MAXLEN unfinished jobs"))
+        expect(Self.take("c", &runner), equals: [6, 1, 2])
+        _ = runner.run("XACK s g 6")
+        expect(runner.run("STREAM.REDRIVE s"), equals: ":1\r\n")
+        expect(Self.take("c", &runner), equals: [3])
+        expect(runner.run("XLEN {s}:dead"), equals: ":2\r\n")
+    }
+
     @Test("a group without a name has no dead letters") func noName() {
         var runner = CommandRunner()
         _ = runner.run("XGROUP CREATE s \"\" 0 MKSTREAM")

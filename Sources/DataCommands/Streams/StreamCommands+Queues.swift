@@ -174,7 +174,14 @@ extension StreamCommands {
         guard let stream = try context.locateStream(request[1], in: keyspace),
             let dead = try deadLetters(of: request[1], in: keyspace, &context)
         else { return reply.integer(0) }
+        let keepsJobs = context.featureVersion >= FeatureVersion.losslessRedrive
         if limit > 0, keyspace[dead].count > 0 {
+            // 0 would say that no dead letters are left. One full partition must not hide the others' counts.
+            if keepsJobs, keyspace[stream].isFullOfJobs, !PartitionKey.isOne(request[1]) {
+                throw CommandError(
+                    "ERR the stream has MAXLEN unfinished jobs: redrive when workers have finished some, or raise MAXLEN"
+                )
+            }
             if context.hasElementLimits {
                 try context.willMake(redriveByteCount)
             } else {
@@ -189,7 +196,8 @@ extension StreamCommands {
         }
         reply.integer(
             keyspace.putBack(
-                to: stream, from: dead, limit: limit, now: context.now, work: &context.report.work))
+                to: stream, from: dead, limit: limit, keepsJobs: keepsJobs, now: context.now,
+                work: &context.report.work))
         // There, who waits for dead letters is tried again though none were put back.
         if context.featureVersion < FeatureVersion.changes, keyspace.changes.areHeard,
             let name = Keyspace.deadLetterKey(of: request[1])

@@ -111,11 +111,12 @@ extension Keyspace {
     ///   - place: Where the stream is.
     ///   - deadPlace: Where the dead letters are.
     ///   - limit: The most entries.
+    ///   - keepsJobs: Whether it stops when the stream ``Stream/isFullOfJobs``.
     ///   - now: The time.
     ///   - work: Is raised by the bytes that were moved, and by what was looked at.
     /// - Returns: How many were put back.
     package mutating func putBack(
-        to place: StreamPlace, from deadPlace: StreamPlace, limit: Int, now: Int64,
+        to place: StreamPlace, from deadPlace: StreamPlace, limit: Int, keepsJobs: Bool, now: Int64,
         work: inout Int
     ) -> Int {
         var count = 0
@@ -124,6 +125,7 @@ extension Keyspace {
         while count < limit, work < workLimit, let letter = firstLetter(at: deadPlace, upTo: end) {
             let isWanted =
                 !letter.group.isEmpty && self[place].findGroup(letter.group.span) != nil
+            if isWanted, keepsJobs, self[place].isFullOfJobs { break }
             let target = isWanted ? place : deadPlace
             guard let id = nextID(of: target, now: now) else { break }
             var fields = StreamFields()

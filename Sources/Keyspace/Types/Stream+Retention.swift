@@ -30,6 +30,12 @@ extension Stream {
         if excess > 0 { removeFirstEntries(excess) }
     }
 
+    /// Whether one more entry would make `MAXLEN` remove an entry that a group still needs.
+    package var isFullOfJobs: Bool {
+        guard retention.mostEntries > 0, count >= retention.mostEntries else { return false }
+        return firstEntryID.map { isNeeded($0) } ?? false
+    }
+
     // MARK: Entries that no group needs
 
     /// Whether a group has yet to read the entry with `id`, or has it as pending.
