@@ -58,6 +58,8 @@ extension RaftGroup {
         guard hasCommittedOwnTerm else { return .zero }
         if isSoleVoter { return .distantFuture }
         if isLeaseForfeited, settings.fault != .leaseKeptAfterTransfer { return .zero }
+        // An empty lease would be in force again if a restored machine's clock had gone back.
+        guard leaseMilliseconds > 0 else { return .zero }
         return reads.confirmedSent?.advanced(milliseconds: leaseMilliseconds) ?? .zero
     }
 

@@ -43,7 +43,7 @@ extension Replicas {
     package func fate(ofWait number: UInt64, on shard: ShardIndex) -> FormerWait {
         let machine = shards[shard].ownedMachine
         if machine.blockedClients.wasDropped(number) { return .dropped }
-        let isUpToDate = shards[shard].view.readableUntil > .zero
+        let isUpToDate = shards[shard].view.ticketLimit > .confirmed && !shards[shard].view.isPaused
         return isUpToDate && !machine.blockedClients.has(number) ? .mayBeServed : .notKnownYet
     }
 

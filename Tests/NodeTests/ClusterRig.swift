@@ -473,6 +473,11 @@ final class ClusterRig {
         now.wallMilliseconds += Int64(milliseconds)
     }
 
+    /// Sets the boot clock back, as for a machine that is restored with its memory.
+    func rewindClock(milliseconds: UInt64) {
+        now.boot = Instant(nanoseconds: now.boot.nanoseconds - milliseconds * 1_000_000)
+    }
+
     /// Lets time pass with a single tick at its end.
     func skip(milliseconds: Int) {
         moveClock(milliseconds: milliseconds - 10)

@@ -46,6 +46,33 @@ import Testing
         expect(rig.inspect(0)?.commitIndex, equals: commitIndex, "no log entry")
     }
 
+    @Test("a pipeline waits for one round, and what follows it for another") func pipeline() throws
+    {
+        let rig = try started(.plain)
+        let (client, rounds) = (rig.connect(0, .plain), rig.counters(0).roundReads)
+        let (pipeline, replies) = (
+            [[String]](repeating: get, count: 40), String(repeating: "$1\r\n1\r\n", count: 40)
+        )
+        expect(rig.run(pipeline, on: client), equals: replies)
+        expect(rig.counters(0).roundReads, equals: rounds + 1)
+        rig.delivers = { _, _, _ in false }
+        expect(rig.run(pipeline, on: client), equals: "")
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 30)
+        expect(rig.take(client), equals: replies)
+    }
+
+    @Test("a clock that has gone back is no lease", arguments: unlogged.map(\.0))
+    func rewoundClock(request: [String]) throws {
+        let rig = try started()
+        let client = rig.connect(0)
+        rig.advance(milliseconds: 100)
+        expect(!rig.run([request], on: client).isEmpty)
+        rig.delivers = { _, _, _ in false }
+        rig.rewindClock(milliseconds: 30)
+        expect(rig.run([request], on: client), equals: "")
+    }
+
     @Test("a deposed leader redirects what has waited", arguments: unlogged.prefix(4).map(\.0))
     func deposedLeader(request: [String]) throws {
         let rig = try started()
