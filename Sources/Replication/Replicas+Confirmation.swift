@@ -48,6 +48,19 @@ extension Replicas {
         return .wait(.confirmation)
     }
 
+    /// Suspends a client whose input begins with a read of the shard, if that would have to wait for a round.
+    package mutating func holdInput(
+        of session: SessionIndex, forRoundOf shard: ShardIndex, now: Moment,
+        using services: inout LoopServices
+    ) -> Bool {
+        guard servesAnyKey(shard, now: now), !isCurrent(shard, for: session, now: now, services),
+            case .wait(.confirmation)? = awaitConfirmation(
+                of: shard, for: Requester(session), now: now, using: &services)
+        else { return false }
+        services.connections.suspend(session, until: .confirmation, now: now)
+        return true
+    }
+
     /// Requests a round for each awake shard that is led here and needs one for `ticket`.
     ///
     /// - Returns: Whether none does.

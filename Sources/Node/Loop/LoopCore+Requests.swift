@@ -216,7 +216,7 @@ extension LoopCore {
     ) -> Int {
         let countBefore = services.statistics.commands
         let used =
-            mayRouteReads(of: index)
+            mayRouteReads(of: index, isAlone: arrival != nil, now: now)
             ? routeReads(in: bytes, of: index, after: arrival, now: now)
             : executeRequests(in: bytes, of: index, after: arrival, now: now)
         let count = services.statistics.commands &- countBefore

@@ -4,15 +4,17 @@ import Sessions
 import ShardState
 
 extension LoopCore {
-    /// False only if the ``ReadRoute`` of any input is ``ReadRoute/leaders``.
+    /// False only if the ``ReadRoute`` of any input, or with `isAlone` of any single request, is ``ReadRoute/leaders``.
     @inline(always)
-    func mayRouteReads(of index: SessionIndex) -> Bool {
+    func mayRouteReads(of index: SessionIndex, isAlone: Bool, now: Moment) -> Bool {
         let database = services.connections[index].database
         return services.connections.mayReadStale
             || services.statistics.forwards >= batcher.leastForwardCount
             || (services.cluster.routesByRules(database)
                 ? !replicas.shardIndexes.isEmpty
                 : followerReads.follower(of: database, replicas) != nil)
+            || !isAlone
+                && ReadRoute.unconfirmedLeader(for: index, now: now, replicas, services) != nil
     }
 
     /// Sends the leading reads along their ``ReadRoute``, and executes the rest unless the session has to wait for them.
@@ -30,6 +32,10 @@ extension LoopCore {
             &staleReads, &batcher, replicas, subscribers, &services)
         {
         case .leaders: break
+        case .confirmedLeader(let shard):
+            if replicas.holdInput(of: index, forRoundOf: shard, now: now, using: &services) {
+                return 0
+            }
         case .follower(let shard):
             if followerReads.suspend(index, byteCount: bytes.count, on: shard, now: now, &services)
             {

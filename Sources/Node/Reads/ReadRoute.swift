@@ -11,6 +11,8 @@ import Topology
 enum ReadRoute {
     /// Each request is executed on its shard's leader: here, or by forwarding.
     case leaders
+    /// A pipeline waits for the heartbeat round of this event loop's leader before it is parsed, so that its keys are prefetched in time.
+    case confirmedLeader(ShardIndex)
     /// The input waits for a read index, and is then executed on this event loop's follower.
     case follower(ShardIndex)
     /// This event loop's follower is fresh enough for the client, and serves the leading plain reads at once.
@@ -42,14 +44,27 @@ enum ReadRoute {
             self = .staleFollower(follower)
             return
         }
-        if let follower,
+        let (database, isPipelined) = (
+            services.connections[index].database, first.byteCount < input.count
+        )
+        if isPipelined, let shard = Self.unconfirmedLeader(for: index, now: now, replicas, services)
+        {
+            self = .confirmedLeader(shard)
+            return
+        }
+        // A pipeline of spread keys seldom stays on its first shard, and then misses its client's next batches too.
+        if follower == nil || isPipelined && first.slot != database.slot, mayBatch,
+            Self.onlyForwards(for: index, subscribers, services)
+        {
+            self = batcher.route(
+                of: first, isPipelined: isPipelined, staleness, from: index, now: now.boot,
+                replicas,
+                services)
+        }
+        if case .leaders = self, let follower,
             Self.stays(on: follower, input, after: first, of: index, replicas, &services)
         {
             self = .follower(follower)
-        } else if mayBatch, Self.onlyForwards(for: index, subscribers, services) {
-            self = batcher.route(
-                of: first, isPipelined: first.byteCount < input.count, staleness, from: index,
-                now: now.boot, replicas, services)
         }
         // The client's recent input has taken two round trips.
         if case .leaders = self { return }
@@ -57,6 +72,20 @@ enum ReadRoute {
             services.connections[index].skippedFollowerReadCount -= 1
             self = .leaders
         }
+    }
+
+    /// This event loop's replica of the client's whole database, if it leads and has no lease. The view may be outdated, which only costs time.
+    @inline(always)
+    static func unconfirmedLeader(
+        for index: SessionIndex, now: Moment, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> ShardIndex? {
+        let database = services.connections[index].database
+        guard let slot = database.slot, let shard = replicas.shard(of: slot),
+            now.boot >= replicas.shards[shard].view.readableUntil,
+            replicas.shards[shard].view.isLeader, !services.cluster.routesByRules(database)
+        else { return nil }
+        return shard
     }
 
     /// Whether it is a standalone client that has nothing in progress.
