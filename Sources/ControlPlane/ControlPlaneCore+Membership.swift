@@ -113,7 +113,7 @@ extension ControlPlaneCore {
 
     private func name(of node: NodeID) -> String {
         if node == nodeID { return settings.addresses.name }
-        return (gossip.member(node)?.addresses ?? metadata.nodes[node]?.addresses)?.name ?? ""
+        return (gossip.member(node)?.addresses ?? knownMetadata.nodes[node]?.addresses)?.name ?? ""
     }
 
     private func logChange(of member: GossipMember, into effects: inout [ControlPlaneEffect]) {

@@ -102,7 +102,7 @@ extension ControlPlaneCore {
         let names = absent.map { shownName($0) }.joined(separator: ", ")
         let remedy =
             absent.isEmpty
-            ? "If a quarantined replica prevents that"
+            ? "Check that every node has its data volume mounted. Only if a replica is quarantined or lost"
             : "Start \(names). Only if permanently lost"
         return waiting.map { node in
             ClusterWarning(

@@ -42,7 +42,10 @@ extension ControlPlaneCore {
         }
         let all = [GroupID.metadata] + known.shards.keys + known.splits.values.map(\.child)
         let leaderless = all.filter { !groups.hasLeader($0, now: now) }
-        if leaderless.isEmpty { return "every shard has a leader: there is nothing to recover" }
+        if leaderless.isEmpty {
+            return "every shard has a leader: there is nothing to recover. "
+                + "If a node has only just stopped, repeat the command in ten seconds"
+        }
         guard !lost.isEmpty || unusableReplicas.contains(where: { leaderless.contains($0.group) })
         else {
             return
@@ -142,7 +145,7 @@ extension ControlPlaneCore {
                 + "data directory. On the other, remove the data directories"
             : "Remove the data directory to start it as a new, empty node"
         return
-            "node \(label(nodeID)) was abandoned when node \(label(survivor)) forced a recovery. \(remedy); "
+            "node \(label(nodeID)) was abandoned in a forced recovery, as node \(label(survivor)) reports. \(remedy); "
             + "martlet recover can first save its writes \(StopReason.removalCode)"
     }
 }

@@ -87,6 +87,14 @@ import Testing
         expect(problems.last?.advice?.hasPrefix("Stop it."), equals: true)
     }
 
+    @Test("never says that a node has no data while the metadata is unknown")
+    func unknownReplicas() {
+        let found = problems {
+            ($0.shards, $0.cluster.formed, $0.nodes[1].state) = ([], false, "dead")
+        }
+        expect(found.filter { $0.contains("db-2") }, equals: ["warning: db-2 is unreachable"])
+    }
+
     @Test("names a new node for one lost node only")
     func spares() {
         var report = healthy()

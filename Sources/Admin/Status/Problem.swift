@@ -62,7 +62,8 @@ extension StatusReport {
                     what:
                         "There is no cluster yet: \(cluster.obstacle ?? "contacting the seeds")",
                     advice: cluster.remedy
-                        ?? "Start every node listed in cluster.seeds, with the same secret.")
+                        ?? "Start every node listed in cluster.seeds, with the same secret. If the cluster already exists, "
+                        + "check that this node's data volume is mounted.")
             ] + warningProblems
         }
         // A copy's vote does not complete a bare majority.
@@ -214,6 +215,14 @@ extension StatusReport {
         return nodes.filter { !$0.isAlive }.map { lost in
             let isLastToSpare = shards.contains {
                 $0.hasVoter(lost.id) && $0.missingCount(in: self) == 0 && !blocked.contains($0.id)
+            }
+            // Without the metadata, nothing is known of its replicas.
+            guard !shards.isEmpty else {
+                return Problem(
+                    .nodeDown, severity: .warning, what: "\(distinctName(of: lost)) is unreachable",
+                    advice:
+                        "\(Self.restartAdvice) Keep its data directory: it may hold the latest writes."
+                )
             }
             guard hasReplica(lost.id) else {
                 // Its vote on the metadata needs somebody to take it.

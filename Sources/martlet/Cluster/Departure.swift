@@ -40,9 +40,10 @@ struct Departure {
     mutating func follow(_ request: @escaping @Sendable (AdminClient) async throws -> Void) throws {
         try send(request)
         var shown = ""
-        var wasPlanned = false
+        var (wasPlanned, isAnnounced) = (false, false)
         var refusalCount = 0
         var lastAnswer = Date()
+        var lastStored = Date()
         while true {
             do {
                 try refresh()
@@ -61,6 +62,14 @@ struct Departure {
                     throw CommandFailure(
                         .unavailable, "node \(nodeName) stays: its removal was cancelled")
                 }
+                guard Date().timeIntervalSince(lastStored) < Self.patience else {
+                    throw CommandFailure(
+                        .unavailable,
+                        "the request is not stored, because the metadata group has no quorum: start the missing nodes, "
+                            + "and repeat the command. martlet cluster status shows them")
+                }
+            } else {
+                lastStored = Date()
             }
             do {
                 // The request may have been lost with the metadata group's leader.
@@ -79,9 +88,10 @@ struct Departure {
                 continue
             }
             if leaving?.orderly == true { wasPlanned = true }
-            let progress =
-                leaving.map(progress)
-                ?? "requested; the operation continues if you interrupt this command"
+            if leaving != nil, !exchange(&isAnnounced, with: true) {
+                Console.print("stored; the operation continues if you interrupt this command")
+            }
+            let progress = leaving.map(progress) ?? "waiting for a quorum to store the request"
             if progress != shown { Console.print(progress) }
             shown = progress
             usleep(Self.pauseMicroseconds)

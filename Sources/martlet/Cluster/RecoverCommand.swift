@@ -47,7 +47,9 @@ struct ClusterRecoverCommand: ParsableCommand {
         guard report.leaderlessCount > 0 else {
             throw CommandFailure(
                 .unavailable,
-                "every shard has a leader: there is nothing to recover. \(Self.otherCommand)")
+                "every shard has a leader: there is nothing to recover. "
+                    + "If a node has only just stopped, repeat the command in ten seconds. \(Self.otherCommand)"
+            )
         }
         Console.print(Self.plan(for: lost, report))
         Console.print(Self.otherCommand)
