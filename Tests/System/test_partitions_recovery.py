@@ -1,4 +1,4 @@
-"""Short runs of tools/partitions with a rolling upgrade, with corrupted files, and with the loss of a site. Needs root."""
+"""Short runs of tools/partitions with a rolling upgrade, with corrupted files, with faults of virtual machines, and with the loss of a site. Needs root."""
 import concurrent.futures
 import random
 import sys
@@ -65,6 +65,16 @@ def corrupt():
 
 def test_corrupt_files_of_a_minority_lose_nothing_and_are_rebuilt():
     assert isolated(corrupt) >= {("snapshot", Outcome.QUARANTINED), (NEWEST, Outcome.QUARANTINED), ("identity", Outcome.REFUSED)}
+
+
+def pause_step_and_roll_back():
+    steps = [("freeze", 1, 3), ("clocks", 4, 10), ("rollback", 11, 18)]
+    planned = [Planned(name, FAULTS[name]([1, 2, 3], random.Random(begin)), begin, end) for name, begin, end in steps]
+    return [entry.name for _, _, entry in run(19, [name for name, *_ in steps], planned=planned).faults]
+
+
+def test_a_paused_vm_a_clock_step_and_a_disk_rollback_keep_every_answer_right():
+    assert isolated(pause_step_and_roll_back) == ["freeze", "clocks", "rollback"]
 
 
 def lose_a_site():
