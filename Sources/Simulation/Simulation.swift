@@ -165,6 +165,7 @@ package enum Simulation {
     static func finish(_ world: World) {
         guard world.waitForIdle() else { return }
         world.repeatRevokedStreamSetup()
+        world.deleteHalfMadeStreams()
         world.settledAt = world.now
         let before = world.workload.counts
         world.workload.resetLongestAction()

@@ -17,4 +17,19 @@ extension World {
             guard waitForIdle() else { return }
         }
     }
+
+    /// Deletes each key of which a random request may have made half a sharded stream, as its client would have to.
+    func deleteHalfMadeStreams() {
+        for (number, partition) in workload.partitions.enumerated() {
+            for entry in partition.history where !entry.isKnown {
+                guard case .any(let words) = entry.operation, words.contains(.ascii("PARTITIONS")),
+                    partition.names.contains(words[1])
+                else { continue }
+                attempt(
+                    .any([.ascii("DEL"), words[1]]), partition: number,
+                    client: workload.client(of: number, 0))
+                guard waitForIdle() else { return }
+            }
+        }
+    }
 }
