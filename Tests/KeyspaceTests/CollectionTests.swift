@@ -281,6 +281,52 @@ private struct Pair: ~Copyable {
     }
 
     @Test(
+        "the row of a long member that was cut out doesn't lead to another with its hash and score")
+    func staleCollision() {
+        var byHash: [UInt64: [UInt8]] = [:]
+        var twins: [[UInt8]] = []
+        for number in 0... {
+            let member = Array("\(number)".utf8) + [UInt8](repeating: 0, count: 50)
+            let hash = Entry.hash(of: member.span, secret: 0) >> 32
+            guard let other = byHash.updateValue(member, forKey: hash) else { continue }
+            twins = [other, member]
+            break
+        }
+        var keyspace = Keyspace(hashSecret: 0, isWhole: true)
+        var place = keyspace.locate(key.span, now: 0)
+        for number in 0..<600 {
+            let member = Array("m\(number)".utf8)
+            keyspace.setScore(
+                number < 300 ? 0 : 2, former: nil, of: member.span, in: key.span, at: &place)
+        }
+        for member in twins {
+            keyspace.setScore(1, former: nil, of: member.span, in: key.span, at: &place)
+        }
+        keyspace.removeElements(at: 0..<301, at: &place)
+        var seenCount = 0
+        _ = keyspace.elements(at: place).scan(from: 0, count: 1000) { _, _ in seenCount += 1 }
+        expect(seenCount, equals: 301)
+    }
+
+    @Test("tied scores take no more memory than distinct ones") func tiedScores() {
+        func byteCount(scoreCount: Int) -> Int {
+            var keyspace = Keyspace(hashSecret: 0, isWhole: true)
+            var place = keyspace.locate(key.span, now: 0)
+            var random = SeededGenerator(seed: 1)
+            for _ in 0..<2000 {
+                let member =
+                    Array("{\"uuid\":\"\(random.below(1 << 40))".utf8)
+                    + [UInt8](repeating: 0, count: 1000)
+                keyspace.setScore(
+                    Double(random.below(scoreCount)), former: nil, of: member.span, in: key.span,
+                    at: &place)
+            }
+            return keyspace.memoryByteCount
+        }
+        expect(byteCount(scoreCount: 3), below: byteCount(scoreCount: 1 << 40) * 105 / 100)
+    }
+
+    @Test(
         "damaged records are refused, or make a value that can be written again", arguments: types,
         [6, 700])
     func corruption(type: ValueType, size: Int) throws {

@@ -3,12 +3,17 @@
 /// A tree has a row for each member. Its key is 32 bits of the member's hash, and a number that tells rows with the same bits
 /// apart. So it grows without a pause, and a walk by the hashes meets each member that stays (`ZSCAN`).
 ///
-/// A row holds a ``ShortOrder``, then a zero and the member. A long member is left out while no other one has its score: the
-/// score leads to it.
+/// A row holds a ``ShortOrder`` and a ``Label``. A long member's label is only a prefix that sorts behind the preceding member of the
+/// same score, so a search for both leads to it. Rows with the same hash have whole members: a stale one could lead to the other's.
 ///
 /// When many elements are cut out at once their rows stay. Until ``sweep(limit:of:)`` has removed these stale rows, each row is
 /// checked against the elements before it counts.
 struct MemberIndex: ~Copyable {
+    /// The byte that precedes a row's part of its member. An empty prefix has none.
+    private enum Label: UInt8 {
+        case whole, prefix
+    }
+
     private static let longByteCount = 40
     /// Up to this many elements are removed one by one, together with their rows.
     static let removedOneByOne = 128
@@ -36,22 +41,25 @@ struct MemberIndex: ~Copyable {
         _ key: BlockTreeKey, _ row: Span<UInt8>, in elements: borrowing BlockTree,
         _ visit: (Span<UInt8>) -> Bool = { _ in true }
     ) -> Bool {
-        let rest = ShortOrder.skip(row)
-        guard rest.isEmpty else {
-            let member = rest.extracting(1..<rest.count)
-            if hasStaleRows(for: elements), !elements.search(ShortOrder.read(row), member).isFound {
-                return false
-            }
-            return visit(member)
+        let (order, rest) = (ShortOrder.read(row), ShortOrder.skip(row))
+        let label = rest.extracting(min(1, rest.count)..<rest.count)
+        if Self.isWhole(rest) {
+            if hasStaleRows(for: elements), !elements.search(order, label).isFound { return false }
+            return visit(label)
         }
-        let order = ShortOrder.read(row)
-        let position = elements.position(ofOrder: order)
+        let position =
+            label.isEmpty
+            ? elements.position(ofOrder: order) : elements.search(order, label).position
         guard position < elements.count, elements.key(at: position).high == order else {
             return false
         }
         let member = elements.payload(at: position)
         guard hash(of: member) == key.high else { return false }
         return visit(member)
+    }
+
+    private static func isWhole(_ label: Span<UInt8>) -> Bool {
+        !label.isEmpty && label[0] == Label.whole.rawValue
     }
 
     /// The row of a member, and the order of its score.
@@ -84,45 +92,79 @@ struct MemberIndex: ~Copyable {
         guard let row = find(member, in: elements) else {
             preconditionFailure("a member of \(elements.count) has no row")
         }
-        setRow(row.key, order, member, isNamed: true)
+        setRow(row.key, order, member, .whole)
     }
 
     /// Adds a member to the elements, which don't have it, and its row.
     mutating func insert(
         _ order: UInt64, _ member: Span<UInt8>, at position: Int, into elements: inout BlockTree
     ) {
-        var isNamed = member.count < Self.longByteCount
-        if !isNamed { hasLongMembers = true }
-        if hasLongMembers {
-            for other in max(0, position - 1)..<min(position + 1, elements.count)
-            where elements.key(at: other).high == order {
-                isNamed = true
-                let neighbour = elements.payload(at: other)
-                guard let row = find(neighbour, in: elements) else { continue }
-                setRow(row.key, order, neighbour, isNamed: true)
-            }
+        if hasLongMembers, position < elements.count, elements.key(at: position).high == order {
+            lengthenPrefix(of: elements.payload(at: position), behind: member, in: elements)
         }
         var free = BlockTreeKey(hash(of: member), 0)
         // Such a row would count again if it was this member's.
         var stale: [BlockTreeKey] = []
+        var live: [BlockTreeKey] = []
         rows.forEach(in: free...BlockTreeKey(free.high, .max)) { key, row in
-            if resolve(key, row, in: elements) { free.low = key.low + 1 } else { stale.append(key) }
+            if resolve(key, row, in: elements) { live.append(key) } else { stale.append(key) }
             return true
         }
         for key in stale { rows.remove(key) }
-        setRow(free, order, member, isNamed: isNamed)
+        for key in live {
+            var other: (order: UInt64, member: [UInt8]) = (0, [])
+            read(key, in: elements) { other = ($0, [UInt8](copying: $1)) }
+            let name = other.member
+            setRow(key, other.order, name.span, .whole)
+            free.low = key.low + 1
+        }
+        if member.count < Self.longByteCount || !live.isEmpty {
+            setRow(free, order, member, .whole)
+        } else {
+            hasLongMembers = true
+            var length = 0
+            if position > 0, elements.key(at: position - 1).high == order {
+                length = Self.prefixLength(of: member, behind: elements.payload(at: position - 1))
+            }
+            setRow(free, order, member.extracting(0..<length), .prefix)
+        }
         elements.insert(order, member, at: position)
     }
 
+    /// The length of the shortest prefix of `member` that sorts behind `earlier`.
+    private static func prefixLength(of member: Span<UInt8>, behind earlier: Span<UInt8>) -> Int {
+        var count = 0
+        while count < earlier.count, member[count] == earlier[count] { count += 1 }
+        return count + 1
+    }
+
+    /// Keeps a member's row leading to it when `earlier` is inserted before it with the same score.
+    private mutating func lengthenPrefix(
+        of member: Span<UInt8>, behind earlier: Span<UInt8>, in elements: borrowing BlockTree
+    ) {
+        guard member.count >= Self.longByteCount else { return }
+        guard let (key, order) = find(member, in: elements) else {
+            preconditionFailure("a member of \(elements.count) has no row")
+        }
+        let length = Self.prefixLength(of: member, behind: earlier)
+        var isEnough = false
+        rows.forEach(in: key...key) { _, row in
+            let label = ShortOrder.skip(row)
+            isEnough = Self.isWhole(label) || label.count > length
+            return false
+        }
+        if !isEnough { setRow(key, order, member.extracting(0..<length), .prefix) }
+    }
+
     private mutating func setRow(
-        _ key: BlockTreeKey, _ order: UInt64, _ member: Span<UInt8>, isNamed: Bool
+        _ key: BlockTreeKey, _ order: UInt64, _ part: Span<UInt8>, _ label: Label
     ) {
         var row = PackedBytes(capacity: 64)
         let short = ShortOrder(order)
         row.append(short.bytes)
-        if isNamed {
-            row.append(0)
-            row.append(member)
+        if label == .whole || !part.isEmpty {
+            row.append(label.rawValue)
+            row.append(part)
         }
         rows.set(key, to: row.span)
     }
