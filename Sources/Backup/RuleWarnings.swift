@@ -45,15 +45,19 @@ struct RuleWarnings {
         }
     }
 
+    /// Set if a rule would make the command of a blocked worker fail.
+    var refusal: BackupFailure? {
+        guard let finding = findings.dropLast().first(where: \.refusesWorker) else { return nil }
+        return .refused(
+            "workers are blocked on several queues under \(quoted(key: Array(finding.prefix.utf8))) at once, and would get CROSSSLOT errors. "
+                + "Choose a prefix that leaves their queues out, or give the queues one hash tag")
+    }
+
     /// `isOfJobLibrary` recognizes queues whose workers are all busy at the moment.
     func texts(isOfJobLibrary: (String) -> Bool) -> [String] {
         findings.dropLast().compactMap { finding in
             let name = quoted(key: Array(finding.prefix.utf8))
             let undo = "To undo it: \(SpreadRules.command(removing: finding.prefix))"
-            if finding.refusesWorker {
-                return
-                    "workers are blocked on several queues under \(name) at once, and will get CROSSSLOT errors. \(undo)"
-            }
             if finding.hasWorker || isOfJobLibrary(finding.prefix) {
                 let evidence =
                     finding.hasWorker

@@ -56,17 +56,16 @@ package struct SpreadEditor {
         try editor.catchUp()
         let goal = try editor.goal(of: action)
         let added = goal.filter { !editor.rules.goal.contains($0) }
-        if case .change = action, !added.isEmpty {
-            for text in try RuleWarnings(for: added, caller)?.texts(isOfJobLibrary: isOfJobLibrary)
-                ?? []
-            {
-                warn(text)
-            }
-        }
         if try editor.mayExceedQuota(with: goal) {
-            warn(
+            throw .refused(
                 "database 0 has an evicting quota in maxmemory-databases, so keys that exceed their new shard's part of it "
-                    + "will be evicted. To keep them all, raise or remove the quota")
+                    + "could be evicted. Raise or remove the quota first")
+        }
+        if case .change = action, !added.isEmpty,
+            let warnings = try RuleWarnings(for: added, caller)
+        {
+            if let refusal = warnings.refusal { throw refusal }
+            warnings.texts(isOfJobLibrary: isOfJobLibrary).forEach(warn)
         }
         return try editor.follow(try editor.begin(action), report: report)
     }

@@ -112,22 +112,24 @@ def test_replacing_keys_without_their_capture_stream_warns(nodes, client, tmp_pa
     assert client.xrange("events")[-1][1]["event"] == "capture-gap"
 
 
-def test_a_rule_change_that_could_evict_says_so(nodes, client):
-    def warns(*change):
-        done = subprocess.run([MARTLET, "spread", connect(nodes), *change], capture_output=True, text=True, timeout=120, check=True)
-        return "evicting quota" in done.stderr
+def test_a_rule_change_that_could_evict_is_refused(nodes, client):
+    def is_refused(*change):
+        done = subprocess.run([MARTLET, "spread", connect(nodes), *change], capture_output=True, text=True, timeout=120, check=False)
+        assert (done.returncode != 0) == ("evicting quota" in done.stderr), done.stderr
+        return done.returncode != 0
 
     spread(nodes, "--add", "cache:")
     configure(nodes, "maxmemory-databases", QUOTA)
     fill(client, "cache:", 100)
-    assert not warns("--add", "other:")
+    assert not is_refused("--add", "other:")
     for prefix in ("cache:", "home:"):
         fill(client, prefix, 3000)
-    assert not warns("--add", "cache:")
-    assert warns("--add", "home:")
-    assert warns("--remove", "cache:")
+    assert not is_refused("--add", "cache:")
+    assert is_refused("--add", "home:")
+    assert is_refused("--remove", "cache:")
+    assert spread(nodes).split() == ["spread", "prefixes:", "cache:", "other:"]
     configure(nodes, "maxmemory-databases", "")
-    assert not warns("--add", "cache:")
+    assert not is_refused("--add", "home:")
 
 
 def test_spread_says_that_it_waits_for_a_quorum():

@@ -34,10 +34,10 @@ def node(cluster):
         spread(node, *(f"--remove={rule}" for rule in rules))
 
 
-def spread(node, *words):
+def spread(node, *words, succeeds=True):
     done = subprocess.run([harness.MARTLET, "spread", "--quiet", *words, f"--connect=127.0.0.1:{node['cluster_port']}"],
                           capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, done.stderr
+    assert (done.returncode == 0) == succeeds, done.stderr
     return done
 
 
@@ -154,11 +154,13 @@ def test_spread_warns_of_queues(cluster, node):
             stack.enter_context(connect(cluster.nodes[number % 3])).send(*wait)
         wait_until(lambda: {name for name, row in observe(node)[1].items() if row["blocking"]} == {"mail:*", "task:*", "feed:*", "lock:*"},
                    60, "all clients are blocked")
-        warnings = spread(node, *(f"--add={rule}" for rule in ("mail:", "task:", "feed:", "lock:", "rq:"))).stderr.splitlines()
+        refusal = spread(node, "--add=mail:", "--add=task:", succeeds=False)
+        assert "blocked on several queues under 'task:' at once" in refusal.stderr
+        assert "mail:" not in spread(node).stdout
+        warnings = spread(node, *(f"--add={rule}" for rule in ("mail:", "feed:", "lock:", "rq:"))).stderr.splitlines()
     assert [warning.removeprefix("martlet: warning: ").split(". ")[0] for warning in warnings] == [
         "workers are blocked on a queue under 'feed:'", "workers are blocked on a queue under 'mail:'",
-        "job libraries keep their queues under 'rq:'",
-        "workers are blocked on several queues under 'task:' at once, and will get CROSSSLOT errors"]
+        "job libraries keep their queues under 'rq:'"]
 
 
 def test_the_status_counts_each_refusal_once_wherever_it_arrives(cluster, node):
