@@ -41,7 +41,7 @@ def work(me):
         for _, [(entry, job)] in ask(
                 "XREADGROUP", "GROUP", "workers", me, "COUNT", 1, "BLOCK", 200, "STREAMS", queue, ">"):
             if lock and not ask("LOCK.ACQUIRE", lock, owner := uuid.uuid4().hex, "PX", 30_000, "LIMIT", 5):
-                put_off.append(ask("XNACK", queue, "workers", "SILENT", "IDS", 1, entry))  # It comes again, later.
+                put_off.append(ask("XNACK", queue, "workers", "SILENT", "IDS", 1, entry, "OWNER", me))  # It comes again, later.
                 continue
             use_database(job["id"])
             ask("XACK", queue, "workers", entry)

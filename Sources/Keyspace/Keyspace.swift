@@ -228,6 +228,8 @@ package struct Keyspace: ~Copyable {
     /// How often ``expireStep(now:limit:isMemoryFull:)`` has come to a key whose deadline had moved later. No part of the state: it
     /// depends on what was restored from a snapshot.
     package var postponedCount: Int { expiries.postponedCount }
+    /// Whether the next expiry step runs at ``FeatureVersion/deliveryOwners``.
+    package var marksLateWorkers = false
     /// How many keys, fields and holders of locks ``expireStep(now:limit:isMemoryFull:)`` has removed. No part of the state either.
     package private(set) var expiredCount = 0
     /// How many of those were hash fields or set members.

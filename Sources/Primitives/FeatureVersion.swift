@@ -187,6 +187,12 @@ package enum FeatureVersion {
     package static let clockCorrections: UInt16 = 17
     /// `STREAM.REDRIVE` stops before `MAXLEN` would remove a job.
     package static let losslessRedrive: UInt16 = 17
+    /// `OWNER` of `XACK` and its relatives, and pending entries that remember a late worker.
+    package static let deliveryOwners: UInt16 = 17
+    /// A transaction whose script declares a need of memory is refused whole.
+    package static let wholeScriptRefusals: UInt16 = 17
+    /// As in Redis 8, a claim that gets nothing creates its consumer, and `XDELEX … ACKED` judges a missing ID like any other.
+    package static let emptyClaims: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -50,6 +50,7 @@ extension ReplicatedState {
             guard step.doneCount < limit, !isPeriodic || durability.periodic.contains(database)
             else { return }
             keyspace.version = version
+            keyspace.marksLateWorkers = featureVersion >= FeatureVersion.deliveryOwners
             keyspace.changes.areHeard = isHeard
             keyspace.changes.keepsExpiredElements =
                 keyspace.captures.wantsValues && featureVersion >= FeatureVersion.capturedElements

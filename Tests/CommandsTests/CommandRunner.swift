@@ -63,6 +63,7 @@ struct CommandRunner: ~Copyable {
     /// Lets time pass, and does all that is due then.
     mutating func pass(_ milliseconds: Int64) {
         now += milliseconds
+        keyspace.marksLateWorkers = featureVersion >= FeatureVersion.deliveryOwners
         var stepCount = 0
         while let due = keyspace.earliestDeadlineBound, due <= now {
             keyspace.expireStep(now: now, limit: 1000)

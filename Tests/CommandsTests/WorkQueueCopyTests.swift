@@ -52,7 +52,8 @@ import Testing
             case 28..<31:
                 let mode = choice(of: ["SILENT", "FAIL", "FATAL"])
                 let delay = generator.chance(percent: 30) ? " DELAY 25" : ""
-                return "XNACK s \(group) \(mode) IDS 2 \(id()) \(id())\(delay)"
+                let owner = generator.chance(percent: 30) ? " OWNER \(consumer)" : ""
+                return "XNACK s \(group) \(mode) IDS 2 \(id()) \(id())\(delay)\(owner)"
             case 31: return "XDEL s \(id())"
             case 32: return "XCLAIM s \(group) \(consumer) 10 \(id()) \(id())"
             case 33: return "XAUTOCLAIM s \(group) \(consumer) 10 0 COUNT 3"

@@ -231,7 +231,9 @@ struct PartitionCommand: Sendable {
     func outcomes(
         _ request: borrowing Request, from start: Int
     ) throws(CommandError) -> PartitionStep {
-        let ids = try StreamRemovalOptions(parsing: request, from: start).ids
+        let ids = try StreamRemovalOptions(
+            parsing: request, from: start, featureVersion: FeatureVersion.newest
+        ).ids
         let shares = shares(of: ids, areCounted: true, request)
         return stream.ask(shares.map(\.request)) { replies, _ in
             if let error = PartitionMerge.error(in: replies, ofWrite: true) {

@@ -72,10 +72,17 @@ package struct ShardedStream: Sendable {
             case .xtrim: command.changeAll { .integer($0.sum) }
             case .xcfgset: command.changeAll { _ in .simple("OK") }
             case .xdel: command.askAbout(2..<request.count, request) { .integer($0.sum) }
-            case .xack: command.askAbout(3..<request.count, request) { .integer($0.sum) }
+            case .xack:
+                command.askAbout(
+                    DeliveryOwner.ofAcknowledgement(request, featureVersion: FeatureVersion.newest)
+                        .ids, request
+                ) {
+                    .integer($0.sum)
+                }
             case .xnack:
                 command.askAbout(
-                    try StreamReturnOptions(parsing: request).ids, areCounted: true, request
+                    try StreamReturnOptions(parsing: request, featureVersion: FeatureVersion.newest)
+                        .ids, areCounted: true, request
                 ) { .integer($0.sum) }
             case .xdelex: try command.outcomes(request, from: 2)
             case .xackdel: try command.outcomes(request, from: 3)

@@ -59,10 +59,14 @@ package enum StreamRemoval: Int {
 /// order.
 package struct StreamRemovalOptions {
     package private(set) var references = StreamReferences.keep
+    /// Only `XACKDEL` has one.
+    package private(set) var owner = DeliveryOwner.any
     /// Where the IDs are.
     package private(set) var ids = 0..<0
 
-    package init(parsing request: borrowing Request, from start: Int) throws(CommandError) {
+    package init(parsing request: borrowing Request, from start: Int, featureVersion: UInt16)
+        throws(CommandError)
+    {
         var hasReferences = false
         var index = start
         while index < request.count {
@@ -73,6 +77,11 @@ package struct StreamRemovalOptions {
             } else if request[index].equalsIgnoringCase("ids"), index + 1 < request.count {
                 ids = try Self.ids(request, index + 1)
                 index = ids.upperBound
+            } else if start == 3,
+                let named = DeliveryOwner(in: request, at: index, featureVersion: featureVersion)
+            {
+                owner = named
+                index += 2
             } else {
                 throw .syntax
             }

@@ -16,6 +16,7 @@ package struct StreamReturnOptions {
     private var givenReason: [UInt8]?
     /// Whether entries become pending that weren't.
     package private(set) var isForced = false
+    package private(set) var owner = DeliveryOwner.any
     /// Where the IDs are.
     package private(set) var ids = 0..<0
 
@@ -36,7 +37,7 @@ package struct StreamReturnOptions {
         }
     }
 
-    package init(parsing request: borrowing Request) throws(CommandError) {
+    package init(parsing request: borrowing Request, featureVersion: UInt16) throws(CommandError) {
         if request[3].equalsIgnoringCase("silent") {
             mode = .silent
         } else if request[3].equalsIgnoringCase("fail") {
@@ -70,6 +71,11 @@ package struct StreamReturnOptions {
                     throw CommandError("ERR REASON must have at most \(Self.reasonByteLimit) bytes")
                 }
                 givenReason = request.copy(index + 1)
+                index += 2
+            } else if let named = DeliveryOwner(
+                in: request, at: index, featureVersion: featureVersion)
+            {
+                owner = named
                 index += 2
             } else {
                 throw .unrecognizedOption(request[index], of: "XNACK")

@@ -17,8 +17,12 @@ struct StreamClaimOptions {
     private(set) var justIDs = false
     /// The group has read up to this one, if that is more than it had.
     private(set) var lastID = StreamID.smallest
+    private(set) var owner = DeliveryOwner.any
 
-    init(parsing request: borrowing Request, now: Int64, correction: ClockCorrection)
+    init(
+        parsing request: borrowing Request, now: Int64, correction: ClockCorrection,
+        featureVersion: UInt16
+    )
         throws(CommandError)
     {
         guard let idleTime = request[4].decimalInteger() else { throw .invalid("min-idle-time") }
@@ -28,14 +32,15 @@ struct StreamClaimOptions {
         ids = 5..<index
         deliveryTime = now
         while index < request.count {
-            index = try takeOption(request, index, now, correction)
+            index = try takeOption(request, index, now, correction, featureVersion)
         }
         // Those of a client whose clock is ahead count as now.
         if !(0...now ~= deliveryTime) { deliveryTime = now }
     }
 
     private mutating func takeOption(
-        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection
+        _ request: borrowing Request, _ index: Int, _ now: Int64, _ correction: ClockCorrection,
+        _ featureVersion: UInt16
     ) throws(CommandError) -> Int {
         let word = request[index]
         if word.equalsIgnoringCase("force") {
@@ -59,6 +64,9 @@ struct StreamClaimOptions {
             deliveryCount = count < 0 ? nil : Int(count)
         } else if word.equalsIgnoringCase("lastid") {
             lastID = try StreamID(argument: value)
+        } else if let named = DeliveryOwner(in: request, at: index, featureVersion: featureVersion)
+        {
+            owner = named
         } else {
             throw .unrecognizedOption(word, of: "XCLAIM")
         }

@@ -42,6 +42,7 @@ extension Stream {
         context.report.work += (claimed.count + gone.count) * Self.workByEntry
         for id in gone { _ = self[group: group].removePending(id) }
         for entry in claimed {
+            noteLateWorker(of: entry.id, unless: consumer, in: group, context)
             guard var pending = self[group: group].pending(entry.id) else { continue }
             pending.consumer = consumer
             pending.deliveryTime = now
@@ -59,16 +60,19 @@ extension Stream {
     /// - Returns: The IDs of those that it gets.
     mutating func claim(
         _ request: borrowing Request, _ options: StreamClaimOptions, for name: Span<UInt8>,
-        of group: Int, now: Int64
+        of group: Int, _ context: borrowing ExecutionContext
     ) -> [StreamID] {
+        let now = context.now
         if options.lastID > self[group: group].lastID {
             self[group: group].lastID = options.lastID
             lookForDone()
         }
         var claimed: [StreamID] = []
         var consumer: Int?
+        addClaimant(name, to: group, context)
         for index in options.ids {
             let id = request.streamID(index)
+            guard options.owner.allows(id, of: self[group: group], request) else { continue }
             let known = self[group: group].pending(id)
             guard hasEntry(id) else {
                 if known != nil { _ = self[group: group].removePending(id) }
@@ -87,7 +91,7 @@ extension Stream {
             } else if !options.justIDs {
                 pending.addDelivery()
             }
-            give(id, pending, to: name, &consumer, of: group, now: now)
+            give(id, pending, to: name, &consumer, of: group, context)
             claimed.append(id)
         }
         return claimed
@@ -139,23 +143,26 @@ extension Stream {
     /// Gives a consumer the entries that a walk has found.
     mutating func claim(
         _ walk: ClaimWalk, _ options: StreamWalkOptions, for name: Span<UInt8>, of group: Int,
-        now: Int64
+        _ context: borrowing ExecutionContext
     ) {
+        let now = context.now
+        addClaimant(name, to: group, context)
         for id in walk.gone { _ = self[group: group].removePending(id) }
         var consumer: Int?
         for id in walk.claimed {
             guard var pending = self[group: group].pending(id) else { continue }
             pending.deliveryTime = now
             if !options.justIDs { pending.addDelivery() }
-            give(id, pending, to: name, &consumer, of: group, now: now)
+            give(id, pending, to: name, &consumer, of: group, context)
         }
     }
 
     /// Makes a pending entry a consumer's, who becomes one of the group with the first.
     private mutating func give(
         _ id: StreamID, _ pending: PendingEntry, to name: Span<UInt8>, _ consumer: inout Int?,
-        of group: Int, now: Int64
+        of group: Int, _ context: borrowing ExecutionContext
     ) {
+        let now = context.now
         let number =
             consumer ?? self[group: group].findConsumer(name)
             ?? self[group: group].addConsumer(name, now: now)
@@ -163,9 +170,37 @@ extension Stream {
             self[group: group][consumer: number] = StreamConsumer(seenTime: now, activeTime: now)
             consumer = number
         }
+        noteLateWorker(of: id, unless: number, in: group, context)
         var pending = pending
         pending.consumer = number
+        pending.hasLateWorker = self[group: group].pending(id)?.hasLateWorker ?? false
         self[group: group].setPending(id, pending)
+    }
+
+    /// Whether a claim would create its consumer, even if it gets nothing.
+    func lacksClaimant(_ name: Span<UInt8>, in group: Int, _ context: borrowing ExecutionContext)
+        -> Bool
+    {
+        context.featureVersion >= FeatureVersion.emptyClaims
+            && self[group: group].findConsumer(name) == nil
+    }
+
+    private mutating func addClaimant(
+        _ name: Span<UInt8>, to group: Int, _ context: borrowing ExecutionContext
+    ) {
+        if lacksClaimant(name, in: group, context) {
+            _ = self[group: group].addConsumer(name, now: context.now)
+        }
+    }
+
+    /// Records that `claimant` takes an entry from another consumer.
+    private mutating func noteLateWorker(
+        of id: StreamID, unless claimant: Int, in group: Int, _ context: borrowing ExecutionContext
+    ) {
+        guard context.featureVersion >= FeatureVersion.deliveryOwners, self[group: group].isQueue,
+            self[group: group].pending(id)?.consumer != claimant
+        else { return }
+        self[group: group].noteLateWorker(of: id)
     }
 }
 

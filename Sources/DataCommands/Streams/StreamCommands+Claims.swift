@@ -82,12 +82,13 @@ extension StreamCommands {
     static let xclaim: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
         let options = try StreamClaimOptions(
-            parsing: request, now: context.now, correction: keyspace.clockCorrection)
+            parsing: request, now: context.now, correction: keyspace.clockCorrection,
+            featureVersion: context.featureVersion)
         if !options.justIDs {
             try context.willWork(options.ids.count * keyspace[stream].averageEntryByteCount)
         }
         let claimed = keyspace[stream].claim(
-            request, options, for: request[3], of: group, now: context.now)
+            request, options, for: request[3], of: group, context)
         answer(claimed, justIDs: options.justIDs, keyspace[stream], &reply)
     }
 
@@ -102,8 +103,11 @@ extension StreamCommands {
     static let peekXclaim: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
         let options = try StreamClaimOptions(
-            parsing: request, now: context.present, correction: keyspace.clockCorrection)
-        if options.isForced || options.lastID > keyspace[stream][group: group].lastID {
+            parsing: request, now: context.present, correction: keyspace.clockCorrection,
+            featureVersion: context.featureVersion)
+        if options.isForced || options.lastID > keyspace[stream][group: group].lastID
+            || keyspace[stream].lacksClaimant(request[3], in: group, context)
+        {
             return false
         }
         for index in options.ids {
@@ -125,7 +129,7 @@ extension StreamCommands {
         let options = try StreamWalkOptions(parsing: request)
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
         let walk = try keyspace[stream].findClaimable(options, of: group, &context)
-        keyspace[stream].claim(walk, options, for: request[3], of: group, now: context.now)
+        keyspace[stream].claim(walk, options, for: request[3], of: group, context)
         reply.array(3)
         reply.id(walk.next)
         answer(walk.claimed, justIDs: options.justIDs, keyspace[stream], &reply)
@@ -142,7 +146,9 @@ extension StreamCommands {
             isEmpty = false
             return false
         }
-        guard isEmpty else { return false }
+        guard isEmpty, !keyspace[stream].lacksClaimant(request[3], in: group, context) else {
+            return false
+        }
         reply.array(3)
         reply.id(.smallest)
         reply.array(0)

@@ -120,11 +120,18 @@ extension StreamCommands {
         guard let stream, let group = keyspace[stream].findGroup(request[2]) else {
             return reply.integer(0)
         }
+        let (owner, ids) = DeliveryOwner.ofAcknowledgement(
+            request, featureVersion: context.featureVersion)
         let first = try StreamID(argument: request[3])
-        try request.checkStreamIDs(4..<request.count)
-        var count = keyspace[stream].acknowledge(first, in: group) ? 1 : 0
-        for index in 4..<request.count
-        where keyspace[stream].acknowledge(request.streamID(index), in: group) { count += 1 }
+        try request.checkStreamIDs(4..<ids.upperBound)
+        var count = 0
+        for index in ids {
+            let id = index == 3 ? first : request.streamID(index)
+            if owner.isNamed, !owner.allows(id, of: keyspace[stream][group: group], request) {
+                continue
+            }
+            if keyspace[stream].acknowledge(id, in: group) { count += 1 }
+        }
         reply.integer(count)
     }
 
@@ -132,8 +139,10 @@ extension StreamCommands {
     static let peekXack: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
         if let stream, let group = keyspace[stream].findGroup(request[2]) {
-            try request.checkStreamIDs(3..<request.count)
-            for index in 3..<request.count
+            let (owner, ids) = DeliveryOwner.ofAcknowledgement(
+                request, featureVersion: context.featureVersion)
+            try request.checkStreamIDs(ids)
+            for index in ids
             where keyspace[stream][group: group].pending(request.streamID(index)) != nil {
                 return false
             }
@@ -146,7 +155,8 @@ extension StreamCommands {
 
     static let xackdel: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
-        let options = try StreamRemovalOptions(parsing: request, from: 3)
+        let options = try StreamRemovalOptions(
+            parsing: request, from: 3, featureVersion: context.featureVersion)
         guard let stream, let group = keyspace[stream].findGroup(request[2]) else {
             return reply.noEntries(options.ids.count)
         }
@@ -155,7 +165,9 @@ extension StreamCommands {
         reply.array(options.ids.count)
         for index in options.ids {
             let id = request.streamID(index)
-            guard keyspace[stream][group: group].removePending(id) else {
+            guard options.owner.allows(id, of: keyspace[stream][group: group], request),
+                keyspace[stream][group: group].removePending(id)
+            else {
                 reply.integer(StreamRemoval.noEntry.rawValue)
                 continue
             }
@@ -168,7 +180,8 @@ extension StreamCommands {
     /// The group has nothing of it.
     static let peekXackdel: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
-        let options = try StreamRemovalOptions(parsing: request, from: 3)
+        let options = try StreamRemovalOptions(
+            parsing: request, from: 3, featureVersion: context.featureVersion)
         if let stream, let group = keyspace[stream].findGroup(request[2]) {
             try request.checkStreamIDs(options.ids)
             for index in options.ids
@@ -182,7 +195,8 @@ extension StreamCommands {
 
     static let xnack: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        let options = try StreamReturnOptions(parsing: request)
+        let options = try StreamReturnOptions(
+            parsing: request, featureVersion: context.featureVersion)
         if keyspace[stream][group: group].isQueue {
             let count = try giveBack(request, options, to: group, in: stream, &keyspace, &context)
             return reply.integer(count)
@@ -192,7 +206,9 @@ extension StreamCommands {
         for index in options.ids {
             let id = request.streamID(index)
             let pending = keyspace[stream][group: group].pending(id)
-            guard pending != nil || options.isForced && keyspace[stream].hasEntry(id) else {
+            guard pending != nil || options.isForced && keyspace[stream].hasEntry(id),
+                options.owner.allows(id, of: keyspace[stream][group: group], request)
+            else {
                 continue
             }
             keyspace[stream][group: group].setPending(
@@ -231,9 +247,18 @@ extension StreamCommands {
         var failed: [Keyspace.FailedEntry] = []
         for index in options.ids {
             let id = request.streamID(index)
-            guard let pending = keyspace[stream][group: group].pending(id), !pending.isWaiting
+            guard var pending = keyspace[stream][group: group].pending(id), !pending.isWaiting,
+                options.owner.allows(id, of: keyspace[stream][group: group], request)
             else { continue }
             let deliveryCount = options.deliveryCount(after: pending.deliveryCount)
+            if !options.owner.isNamed, keyspace[stream][group: group].isOwnerInDoubt(of: pending) {
+                // A deferred job must not use up its deliveries by the timeouts that follow.
+                if !options.mayFail, deliveryCount < pending.deliveryCount {
+                    pending.deliveryCount = deliveryCount
+                    keyspace[stream][group: group].setPending(id, pending)
+                }
+                continue
+            }
             if fails(pending, keyspace[stream][group: group]) {
                 failed.append(
                     Keyspace.FailedEntry(
@@ -253,7 +278,8 @@ extension StreamCommands {
     /// The group has nothing of it.
     static let peekXnack: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let (stream, group) = try context.locateGroup(request[2], of: request[1], in: keyspace)
-        let options = try StreamReturnOptions(parsing: request)
+        let options = try StreamReturnOptions(
+            parsing: request, featureVersion: context.featureVersion)
         if !keyspace[stream][group: group].isQueue {
             try options.checkOfRedis()
             if options.isForced { return false }

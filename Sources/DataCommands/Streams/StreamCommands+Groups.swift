@@ -1,5 +1,6 @@
 import Commands
 import Keyspace
+import Primitives
 import RESP
 
 /// `XGROUP`: groups of consumers are made, changed and removed.
@@ -141,6 +142,19 @@ extension StreamCommands {
         let (stream, group) = try context.locateKnownGroup(of: request, in: keyspace)
         guard let consumer = keyspace[stream][group: group].findConsumer(request[4]) else {
             return reply.integer(0)
+        }
+        if context.featureVersion >= FeatureVersion.deliveryOwners,
+            keyspace[stream][group: group].isQueue
+        {
+            try context.willWork(
+                keyspace[stream][group: group].pendingCount(of: consumer) * Stream.workByEntry)
+            var ids: [StreamID] = []
+            keyspace[stream][group: group].forEachPending(in: .smallest ... .largest, of: consumer)
+            { id, _ in
+                ids.append(id)
+                return true
+            }
+            for id in ids { keyspace[stream][group: group].noteLateWorker(of: id) }
         }
         reply.integer(keyspace[stream][group: group].removeConsumer(consumer))
         keyspace[stream].lookForDone()

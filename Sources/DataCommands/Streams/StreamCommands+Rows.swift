@@ -161,18 +161,20 @@ extension StreamCommands {
 
     private static let consumerRows: [Command] = [
         Command(
-            "XACK key group id [id ...]",
+            "XACK key group id [id ...] [OWNER owner]",
             "Acknowledges entries that consumers of a group have got, and answers how many.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
-            flags: [.write, .fast], keys: "RW update", does: .write(.brief, .namedKeys, .none),
-            sharded: .xack, body: .write(xack, peek: peekXack)),
+            flags: [.write, .fast], keys: "RW update", differs: ownerNote,
+            does: .write(.brief, .namedKeys, .none), sharded: .xack,
+            body: .write(xack, peek: peekXack)),
         Command(
             """
             XACKDEL key group [condition: KEEPREF | DELREF | ACKED] IDS numids:integer id [id ...]
+            [OWNER owner]
             """,
             "Acknowledges entries and removes them from the stream.",
             since: "8.2.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
-            flags: [.write, .fast], keys: "RW update delete",
+            flags: [.write, .fast], keys: "RW update delete", differs: ownerNote,
             does: .write(.brief, .namedKeys, .removeEntries("xdel")), sharded: .xackdel,
             body: .write(xackdel, peek: peekXackdel)),
         Command(
@@ -186,22 +188,23 @@ extension StreamCommands {
             """
             XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms:integer]
             [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]
+            [OWNER owner]
             """,
             "Gives a consumer entries that others have not acknowledged.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast, .handsOut], keys: "RW update", tips: "nondeterministic_output",
-            does: .write(.brief, .namedKeys, .consumers), sharded: .xclaim,
+            differs: ownerNote, does: .write(.brief, .namedKeys, .consumers), sharded: .xclaim,
             body: .write(xclaim, peek: peekXclaim)),
         Command(
             """
             XNACK key group <mode: SILENT | FAIL | FATAL> IDS numids:integer id [id ...]
-            [RETRYCOUNT count] [FORCE] [DELAY delay:integer] [REASON reason]
+            [RETRYCOUNT count] [FORCE] [DELAY delay:integer] [REASON reason] [OWNER owner]
             """,
             "Gives back entries that a consumer has got, for others to claim at once.",
             since: "8.8.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast], keys: "RW update",
             differs: """
-                `DELAY` and `REASON` are Martlet extensions. A work queue redelivers the entries \
+                `DELAY`, `REASON` and `OWNER` are Martlet extensions. A work queue redelivers the entries \
                 automatically after a delay, and ignores `FORCE`.
                 """,
             does: .write(.brief, .namedKeys, .none), sharded: .xnack,
@@ -321,3 +324,6 @@ extension StreamCommands {
                 body: .read(xinfoStream)),
         ])
 }
+
+private let ownerNote =
+    "`OWNER` is a Martlet extension: it limits the command to the entries that this consumer holds."

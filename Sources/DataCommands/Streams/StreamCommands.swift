@@ -159,7 +159,8 @@ enum StreamCommands {
 
     static let xdelex: WriteBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
-        let options = try StreamRemovalOptions(parsing: request, from: 2)
+        let options = try StreamRemovalOptions(
+            parsing: request, from: 2, featureVersion: context.featureVersion)
         guard let stream else { return reply.noEntries(options.ids.count) }
         try request.checkStreamIDs(options.ids)
         try context.willWork(options.references.work(for: options.ids.count, in: keyspace[stream]))
@@ -170,19 +171,35 @@ enum StreamCommands {
             let removal =
                 keyspace[stream].cancel(id, now: context.now, under: correction)
                 ? .removed : keyspace[stream].remove(id, options.references)
-            reply.integer(removal.rawValue)
+            let isAwaited =
+                removal == .noEntry && awaits(missing: id, options, keyspace[stream], context)
+            reply.integer((isAwaited ? .stillNeeded : removal).rawValue)
         }
+    }
+
+    /// Whether `ACKED` refuses an ID without an entry, because a group has yet to read past it or to acknowledge it.
+    private static func awaits(
+        missing id: StreamID, _ options: StreamRemovalOptions, _ stream: borrowing Stream,
+        _ context: borrowing ExecutionContext
+    ) -> Bool {
+        guard case .respect = options.references,
+            context.featureVersion >= FeatureVersion.emptyClaims
+        else { return false }
+        return stream.mayBeNeeded(id)
     }
 
     /// No such entries, and nothing that refers to them.
     static let peekXdelex: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
-        let options = try StreamRemovalOptions(parsing: request, from: 2)
+        let options = try StreamRemovalOptions(
+            parsing: request, from: 2, featureVersion: context.featureVersion)
         if let stream {
             try request.checkStreamIDs(options.ids)
             for index in options.ids {
                 let id = request.streamID(index)
-                if keyspace[stream].hasEntry(id) || keyspace[stream].isScheduled(id) {
+                if keyspace[stream].hasEntry(id) || keyspace[stream].isScheduled(id)
+                    || awaits(missing: id, options, keyspace[stream], context)
+                {
                     return false
                 }
                 if case .remove = options.references,

@@ -52,9 +52,10 @@ extension Keyspace {
         var group = 0
         // Every group was asked whether it has something to do.
         var cost = entry.stream.groupCount / 8
-        let correction = clockCorrection
+        let (correction, marksLateWorkers) = (clockCorrection, marksLateWorkers)
         cost += self[place].advance(
-            now: now, under: correction, isMemoryFull: isMemoryFull, failed: &failed, group: &group)
+            now: now, under: correction, isMemoryFull: isMemoryFull,
+            marksLateWorkers: marksLateWorkers, failed: &failed, group: &group)
         guard !failed.isEmpty else { return .entered(cost: cost) }
         var letters: [FailedEntry] = []
         var byteCount = 0

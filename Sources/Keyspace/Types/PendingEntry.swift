@@ -8,6 +8,8 @@ package struct PendingEntry: Equatable, Sendable {
     package var deliveryCount: Int
     /// How often it has come back to its work queue.
     package var returnCount = 0
+    /// Whether a work queue has taken it from a consumer, which may still be working on it and may yet give it back.
+    package var hasLateWorker = false
     /// Stands for the value that `PERKEY` goes by; 0 where there is none.
     var keyHash: UInt64 = 0
     /// No consumer of the work queue has got it yet, since others with the same value came first.
@@ -36,10 +38,11 @@ package struct PendingEntry: Equatable, Sendable {
 ///
 /// Four ``ShortNumber``s: the consumer's number and one, 0 for none; how long after the ID's time it was
 /// delivered; how often; and ``order``. In a work queue two more unless both are 0: how often it has come back, doubled,
-/// and one more if it is new; and what stands for its value. Its lane follows, if it has one.
+/// one more if it is new, and bit 49 if it has a late worker; and what stands for its value. Its lane follows, if it has one.
 struct StoredPendingEntry {
     /// Every ``order`` is lower.
     static var orderLimit: UInt64 { 1 << 48 }
+    private static var lateWorkerBit: UInt64 { 1 << 49 }
 
     var entry: PendingEntry
     /// Its place among those that were delivered at the same time.
@@ -67,7 +70,8 @@ struct StoredPendingEntry {
         guard let returns = ShortNumber.read(payload, at: &offset),
             let keyHash = ShortNumber.read(payload, at: &offset)
         else { return nil }
-        entry.returnCount = Int(returns >> 1)
+        entry.returnCount = Int((returns & ~Self.lateWorkerBit) >> 1)
+        entry.hasLateWorker = returns & Self.lateWorkerBit != 0
         entry.isNew = returns & 1 == 1
         entry.keyHash = keyHash
         guard offset < payload.count else { return }
@@ -98,7 +102,9 @@ struct StoredPendingEntry {
             ShortNumber.unsigned(entry.deliveryTime &- Int64(bitPattern: id.milliseconds)))
         numbers.append(UInt64(truncatingIfNeeded: entry.deliveryCount))
         numbers.append(order)
-        let returns = UInt64(entry.returnCount) << 1 | (entry.isNew ? 1 : 0)
+        let returns =
+            UInt64(entry.returnCount) << 1 | (entry.isNew ? 1 : 0)
+            | (entry.hasLateWorker ? Self.lateWorkerBit : 0)
         if returns != 0 || entry.keyHash != 0 || entry.lane != 0 {
             numbers.append(returns)
             numbers.append(entry.keyHash)

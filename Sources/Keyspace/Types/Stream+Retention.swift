@@ -41,15 +41,19 @@ extension Stream {
     /// Whether a group has yet to read the entry with `id`, or has it as pending.
     package func isNeeded(_ id: StreamID) -> Bool {
         // Usually no group has anything of it, and then the entry needn't be read.
-        guard (0..<groupCount).contains(where: { self[group: $0].mayNeed(id) }) else {
-            return false
-        }
+        guard mayBeNeeded(id) else { return false }
         var isNeeded = false
         forEachEntry(in: id...id) { id, entry in
             isNeeded = self.isNeeded(id, entry)
             return false
         }
         return isNeeded
+    }
+
+    /// The same by the ID alone, which need have no entry.
+    @inline(always)
+    package func mayBeNeeded(_ id: StreamID) -> Bool {
+        (0..<groupCount).contains { self[group: $0].mayNeed(id) }
     }
 
     private func isNeeded(_ id: StreamID, _ entry: borrowing StreamEntry) -> Bool {
@@ -140,11 +144,13 @@ extension Stream {
     ///   - now: The time, not before ``due``.
     ///   - shard: The shard's correction.
     ///   - isMemoryFull: Whether recurring entries are postponed.
+    ///   - marksLateWorkers: See ``Keyspace/marksLateWorkers``.
     ///   - failed: Gets the entries that a work queue gives up.
     ///   - group: Gets the number of that queue.
     /// - Returns: What that has cost, where 1 is a small entry.
     mutating func advance(
-        now: Int64, under shard: ClockCorrection, isMemoryFull: Bool, failed: inout [StreamID],
+        now: Int64, under shard: ClockCorrection, isMemoryFull: Bool, marksLateWorkers: Bool,
+        failed: inout [StreamID],
         group: inout Int
     ) -> Int {
         if scheduledStamp <= now {
@@ -161,6 +167,7 @@ extension Stream {
             group = number
             let table = names.bytes
             var source = StreamGroup.Source(names: table.span, StreamProgress(of: self))
+            source.marksLateWorkers = marksLateWorkers
             let cost = parts.value[group: number].advance(
                 now: now, entries: entries, &source, failed: &failed)
             if let first = source.firstOfOthers { lookForDone(from: first) }

@@ -78,6 +78,8 @@ extension StreamGroup {
         var rest = 1000
         /// How many more due retries a fair queue may move into its rotation; `nil`: they are delivered ahead of it.
         var retryAllowance: Int?
+        /// Whether timeouts set ``PendingEntry/hasLateWorker``.
+        var marksLateWorkers = false
         /// The first entry that was skipped since it is for another group.
         var firstOfOthers: StreamID?
         /// The group's position before it read the last new entry.
@@ -248,6 +250,20 @@ extension StreamGroup {
         replace(id, with: pending)
     }
 
+    /// Records that an entry is being taken from a consumer that has not given it back.
+    package mutating func noteLateWorker(of id: StreamID) {
+        guard isQueue, var pending = stored(id)?.entry, pending.consumer != nil,
+            !pending.hasLateWorker
+        else { return }
+        pending.hasLateWorker = true
+        replace(id, with: pending)
+    }
+
+    /// Whether a request that names no owner may come from a former one. It can be ignored, because the entry will time out.
+    package func isOwnerInDoubt(of pending: PendingEntry) -> Bool {
+        pending.hasLateWorker && queue.value.settings.acknowledgementTime > 0
+    }
+
     /// Has an entry given out as soon as somebody asks.
     mutating func release(_ id: StreamID) {
         guard var pending = stored(id)?.entry else { return }
@@ -321,7 +337,8 @@ extension StreamGroup {
             queue.value.present = max(queue.value.present, now)
             return Self.takenBackAtOnce
         }
-        var cost = takeBackOverdue(now: now, failed: &failed)
+        var cost = takeBackOverdue(
+            now: now, marksLateWorkers: source.marksLateWorkers, failed: &failed)
         queue.value.present = max(queue.value.present, now)
         if queue.value.resumption <= now { queue.value.resumption = Entry.noDeadline }
         cost += removeTrimmed(before: entries.firstKey.map { StreamID($0) }, limit: 1000)
@@ -341,7 +358,9 @@ extension StreamGroup {
     }
 
     /// Takes entries from consumers that have had them for too long.
-    private mutating func takeBackOverdue(now: Int64, failed: inout [StreamID]) -> Int {
+    private mutating func takeBackOverdue(
+        now: Int64, marksLateWorkers: Bool, failed: inout [StreamID]
+    ) -> Int {
         let limit = queue.value.settings.acknowledgementTime
         var overdue: [(id: StreamID, pending: PendingEntry)] = []
         forEachPending(deliveredUpTo: limit > 0 ? max(now - limit, 0) : 0) { id, pending in
@@ -357,6 +376,7 @@ extension StreamGroup {
             } else if givesUp(after: pending.deliveryCount) {
                 failed.append(id)
             } else {
+                if marksLateWorkers { noteLateWorker(of: id) }
                 giveBack(id, deliveryCount: pending.deliveryCount, now: now)
             }
         }

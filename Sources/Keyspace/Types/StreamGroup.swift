@@ -518,6 +518,7 @@ package struct StreamGroup: ~Copyable {
             stored.payload(id).span.isSame(as: payload), self.stored(id) == nil,
             isPossible(stored.entry), !isFromClient || stored.isSafe,
             featureVersion >= FeatureVersion.fairRetries || !stored.entry.isRetryInRotation,
+            featureVersion >= FeatureVersion.deliveryOwners || !stored.entry.hasLateWorker,
             !self[listOf: stored.entry].has(listKey(of: stored))
         else { return false }
         if let consumer = stored.entry.consumer {
@@ -542,6 +543,7 @@ package struct StreamGroup: ~Copyable {
         }
         return !queue.isEmpty
             || !entry.isWaiting && !entry.isNew && entry.returnCount == 0 && entry.keyHash == 0
+                && !entry.hasLateWorker
     }
 }
 
