@@ -284,6 +284,38 @@ def test_a_transaction_is_judged_at_exec(client):
     assert transaction(("ZADD", "unacked_index", 1, "tag"), bookkeeping()) == [1, 1]
 
 
+@pytest.mark.parametrize("has_backlog", [False, True])
+@pytest.mark.parametrize("call", [("FCALL", "push"), ("EVAL", "#!lua\nreturn redis.call('LPUSH', KEYS[1], ARGV[1])")], ids=["function", "shebang"])
+def test_a_transaction_with_a_declared_script_is_whole(client, has_backlog, call):
+    accepted(client, "FUNCTION", "LOAD", "REPLACE",
+             "#!lua name=jobs\nredis.register_function('push', function(keys, args) return redis.call('LPUSH', keys[1], args[1]) end)")
+    accepted(client, "RPUSH", "processing", "job")
+    if has_backlog:
+        fill_queue(client)
+    else:
+        fill(client, session, LIMIT)
+        client.ok("CONFIG", "SET", "maxmemory", LIMIT // 2)
+        wait_until(lambda: is_error(client.ask("SET", "small", 1)), 10, "the memory is full")
+    client.ok("MULTI")
+    queued = [client.ask("LREM", "processing", 1, "job"), client.ask(*call, 1, "jobs", "job")]
+    reply = client.ask("EXEC")
+    places = [key for key in ("processing", "jobs") if client.ask("LPOS", key, "job") is not None]
+    assert places == ["processing" if is_error(reply) else "jobs"], (queued, reply)
+    assert has_backlog or "OOM" in str((queued, reply))
+
+
+def test_a_worker_may_acknowledge_and_call_a_function_in_one_transaction(client):
+    accepted(client, "FUNCTION", "LOAD", "REPLACE",
+             "#!lua name=worker\nredis.register_function('take', function(keys) return redis.call('RPOP', keys[1]) end)")
+    accepted(client, "XGROUP", "CREATE", "events", "workers", 0, "MKSTREAM")
+    accepted(client, "XADD", "events", 1, "n", 1)
+    accepted(client, "XREADGROUP", "GROUP", "workers", "me", "STREAMS", "events", ">")
+    fill_queue(client)
+    client.ok("MULTI")
+    assert [client.ask("XACK", "events", "workers", 1), client.ask("FCALL", "take", 1, "jobs")] == ["QUEUED"] * 2
+    assert client.ask("EXEC") == [1, JOB]
+
+
 def test_a_script_may_add_only_what_it_removes(nodes, client):
     count = fill_queue(client)
     refused(client, "EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB)

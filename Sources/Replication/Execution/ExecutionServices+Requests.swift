@@ -55,6 +55,9 @@ extension ExecutionServices where Self: ~Copyable {
             !adoptGrant(of: machine, for: request, grownBefore: grownBefore, &context)
         {
             refusal = executor.memoryError(row, request)
+            if refusal == nil, executor.table.isTransaction(row) {
+                refusal = executor.refusal(ofDeclaredScriptIn: request, on: machine)
+            }
             context.scriptTerms.isMemoryFull = true
             if refusal != nil {
                 (executor.continuation.transaction, context.madeBeforeTransaction) = (nil, nil)
@@ -77,6 +80,11 @@ extension ExecutionServices where Self: ~Copyable {
         guard executor.table.isTransaction(row) else {
             if let refusal { return writer.error(refusal.text) }
             return execute { $0.write(row, request, on: machine, &context, into: &$1) }
+        }
+        if context.scriptTerms.memory == .full, refusal == nil,
+            executor.continuation.transaction == nil
+        {
+            refusal = executor.refusal(ofDeclaredScriptIn: request, on: machine)
         }
         runTransaction(
             request, on: machine, &context, for: session,

@@ -43,7 +43,7 @@ extension Replicas {
         }
         if let room = room(for: claim) { return (room, talliesScripts ? .reserve : .available) }
         // A script may still prove to be a worker's.
-        guard claim == .other, services.executor.memoryError(row, request) == nil,
+        guard claim == .other, talliesScripts, services.executor.memoryError(row, request) == nil,
             services.executor.table.rows[row].mayRunScript
         else { return nil }
         return room(for: .worker).map { ($0, .workersReserve) }

@@ -517,8 +517,7 @@ package struct CommandExecutor: ~Copyable {
             if let row = parseKept(word.extracting(1..<word.count), into: &frame),
                 table.rows[row].needsMemory
             {
-                return CommandError(
-                    "EXECABORT Transaction discarded because of: \(cause.text)")
+                return .discardedTransaction(because: cause)
             }
         }
         return nil

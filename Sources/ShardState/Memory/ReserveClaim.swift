@@ -26,6 +26,7 @@ extension CommandExecutor {
         in database: DatabaseID, now: Int64
     ) -> (claim: ReserveClaim, talliesScripts: Bool)? {
         var (hasScript, hasPlainWrite, scriptNamesQueue) = (false, false, false)
+        var (writeCount, hasDeclaredScript, acknowledges) = (0, false, false)
         var (least, requeuing) = (ReserveClaim.worker, ReserveClaim.producer)
         func add(_ row: Int, _ command: borrowing Request) {
             let keys = table.rows[row].keys
@@ -51,6 +52,8 @@ extension CommandExecutor {
                 if !servesWorkers(row) { least = min(least, addsToQueue ? .producer : usual) }
             } else if isPresent, removesElements(row) {
                 requeuing = max(requeuing, usual)
+            } else if isPresent, table.commands[row].categories.contains(.stream) {
+                acknowledges = true
             }
         }
         guard table.isTransaction(row) else {
@@ -69,9 +72,18 @@ extension CommandExecutor {
                 table.rows[row].kind(onOneShard: true).isWrite
             else { continue }
             add(row, Request(bytes: bytes, frame: frame))
+            writeCount += 1
+            if declaresNeedOfMemory(row, Request(bytes: bytes, frame: frame), on: machine) {
+                hasDeclaredScript = true
+            }
         }
         if hasScript, hasPlainWrite {
             return least == .producer || scriptNamesQueue ? nil : (.other, false)
+        }
+        // As in Redis, such a script never fails for lack of memory once its transaction has begun.
+        if hasDeclaredScript, writeCount > 1 {
+            if requeuing > .producer { return (requeuing, false) }
+            return scriptNamesQueue && !acknowledges ? nil : (.other, false)
         }
         // A transaction that also removes an element puts a job back, or caps its list.
         return (max(least, requeuing), true)
