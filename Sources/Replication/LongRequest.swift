@@ -17,6 +17,8 @@ package struct LongRequest: Sendable {
     package let growth: Int
     /// The memory that was left when it came.
     let memory: ScriptTerms.Memory
+    /// See ``WriteTerms/lacksReplicas``.
+    let ownerLacksReplicas: Bool
     /// The term in which its parts were sent: the first entry of another one removes them.
     package var term = Term.zero
     var sentByteCount = 0
@@ -87,7 +89,9 @@ extension Replicas {
         _ request: LongRequest, on shard: ShardIndex, using services: inout LoopServices
     ) {
         let operation = request.operation
-        appendScriptTerms(memory: request.memory, to: shard, using: &services)
+        appendScriptTerms(
+            memory: request.memory, ownerLacksReplicas: request.ownerLacksReplicas, to: shard,
+            using: &services)
         if request.tag.isSet {
             if shards[shard].payload.isEmpty { beginPayload(of: shard, using: &services) }
             shards[shard].append(Span(), at: operation.location, kind: .joined, tag: request.tag)

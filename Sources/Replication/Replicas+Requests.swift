@@ -229,7 +229,7 @@ extension Replicas {
         if isLong {
             begin(
                 long: request, operation, on: shard, for: requester.session, growth: growth,
-                term: memoryTerm, &services)
+                term: memoryTerm, ownerLacksReplicas: terms.lacksReplicas, &services)
         } else {
             append(
                 admitted: request, row, operation, at: location, terms: terms, to: shard,
@@ -348,7 +348,7 @@ extension Replicas {
     @inline(never)
     private mutating func begin(
         long request: borrowing Request, _ operation: PendingOperation, on shard: ShardIndex,
-        for session: SessionIndex, growth: Int, term: ScriptTerms.Memory,
+        for session: SessionIndex, growth: Int, term: ScriptTerms.Memory, ownerLacksReplicas: Bool,
         _ services: inout LoopServices
     ) {
         logUnloggedReplies(of: session, to: shard, using: &services)
@@ -358,7 +358,8 @@ extension Replicas {
                 bytes: array.isEmpty ? [UInt8](copying: request.bytes) : array,
                 operation: operation,
                 tag: services.connections[session].tag(of: operation.ticket.sequence),
-                growth: growth, memory: term), on: shard, fault: services.settings.fault)
+                growth: growth, memory: term, ownerLacksReplicas: ownerLacksReplicas), on: shard,
+            fault: services.settings.fault)
     }
 
     /// Adds an admitted write to the open batch, behind its budget and script terms, and counts its memory.
@@ -375,7 +376,8 @@ extension Replicas {
             reserve(for: estimate, in: location.database, of: shard, now: now, using: &services)
         }
         if services.executor.table.rows[row].mayRunScript {
-            appendScriptTerms(memory: term, to: shard, using: &services)
+            appendScriptTerms(
+                memory: term, ownerLacksReplicas: terms.lacksReplicas, to: shard, using: &services)
         }
         let kind = terms.kind
         append(request.bytes, at: location, kind: kind, to: shard, operation, using: &services)
@@ -468,7 +470,8 @@ extension Replicas {
 
     /// Tells the replicas what the next write's scripts go by, unless the open batch has said that.
     mutating func appendScriptTerms(
-        memory: ScriptTerms.Memory, to shard: ShardIndex, using services: inout LoopServices
+        memory: ScriptTerms.Memory, ownerLacksReplicas: Bool, to shard: ShardIndex,
+        using services: inout LoopServices
     ) {
         let featureVersion = shards[shard].featureVersion
         if featureVersion >= FeatureVersion.scriptClock {
@@ -477,7 +480,8 @@ extension Replicas {
         var terms = services.executor.scriptTerms
         terms.memory = memory
         if writeGate.followerCount > 0, featureVersion >= FeatureVersion.clusterWideControls {
-            terms.lacksReplicas = lacksReplicas(shard, now: services.executor.present)
+            terms.lacksReplicas =
+                ownerLacksReplicas || lacksReplicas(shard, now: services.executor.present)
         }
         terms.memoryLimit = shards[shard].local.scriptMemoryLimit
         terms = terms.supported(at: featureVersion)
@@ -571,7 +575,7 @@ extension Replicas {
     /// doesn't wait for a round first.
     ///
     /// - Returns: `nil` if it needs an entry.
-    private mutating func dryRun(
+    mutating func dryRun(
         _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
         for requester: Requester, now: Moment, using services: inout LoopServices
     ) -> Disposition? {
@@ -602,54 +606,6 @@ extension Replicas {
         services.endReply(reply)
         services.statistics.dryRuns += 1
         return .executed
-    }
-
-    private func lacksReplicas(_ shard: ShardIndex, now: Moment) -> Bool {
-        writeGate.lacksReplicas(shards[shard].raft.progress, now: now.boot)
-    }
-
-    @inline(never)
-    private func isGated(
-        _ request: borrowing Request, _ row: Int, on shard: ShardIndex, now: Moment,
-        _ services: borrowing LoopServices
-    ) -> Bool {
-        (writeGate.isPaused || lacksReplicas(shard, now: now))
-            && writeGate.applies(to: request, row, on: shards[shard].ownedMachine, services)
-    }
-
-    /// Delays or refuses a write that the ``WriteGate`` stops. Returns `nil` while it can't be decided.
-    @inline(never)
-    private mutating func gate(
-        _ request: borrowing Request, _ row: Int, at location: KeyLocation, on shard: ShardIndex,
-        for requester: Requester, now: Moment, using services: inout LoopServices
-    ) -> Disposition? {
-        if writeGate.isPaused { return .wait(.backlog(shards[shard].group)) }
-        guard services.executor.table.isTransaction(row) else {
-            return services.refuse(requester, .noReplicas)
-        }
-        // The refusal says that nothing was done, but a repeated `ONCE` may have been.
-        if services.executor.beginsWithOnce(row, request) {
-            guard !isBehindOwnWrite(requester.session, shard, services) else { return nil }
-            guard isCurrent(shard, for: requester.session, now: now, services) else {
-                return awaitConfirmation(of: shard, for: requester, now: now, using: &services)
-            }
-            if let disposition = dryRun(
-                request, row, at: location, on: shard, for: requester, now: now, using: &services)
-            {
-                return disposition
-            }
-        }
-        return services.refuse(
-            requester,
-            CommandError("EXECABORT Transaction discarded because of: \(WriteGate.refusal)"))
-    }
-
-    /// The shards that this event loop leads and has paused, and of those only the ones without writes in flight if `areDrained`.
-    package func pausedShards(areDrained: Bool) -> [GroupID] {
-        guard writeGate.isPaused else { return [] }
-        return shards.indices.filter {
-            shards[$0].isLeader && shards[$0].isOfShard && (!areDrained || shards[$0].isDrained)
-        }.map { shards[$0].group }
     }
 
     func refuseForRoom(

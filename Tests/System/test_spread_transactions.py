@@ -1,6 +1,7 @@
 """Transactions across shards whose commands run at their keys' owners."""
 import concurrent.futures
 import itertools
+import json
 import threading
 import time
 
@@ -370,6 +371,67 @@ def test_a_write_pause_holds_a_transaction_that_writes_only_at_owners(nodes, cli
         finally:
             client.client_unpause()
         assert [writer.reply() for _ in range(4)][-1] == b"*2\r\n:1\r\n:1\r\n"
+
+
+def test_a_paused_transaction_stops_borrowing(nodes, client):
+    def entries():
+        return sum(shard["commit"] for shard in json.loads(harness.admin(nodes.nodes[0], "/topology")[1])["shards"])
+
+    def is_quiet():
+        before = entries()
+        # Longer than the interval of the nodes' reports.
+        time.sleep(1.5)
+        return entries() - before < 4
+
+    writers = [client_of(nodes, number % 3 + 1) for number in range(12)]
+    with load(lambda number: run(writers[number], ("INCR", A), ("INCR", B)), len(writers)):
+        # Only some pauses meet a transaction that is on its way.
+        for _ in range(4):
+            count = client.get(A)
+            wait_until(lambda count=count: client.get(A) != count, 30, "the writers run")
+            client.client_pause(60_000, all=False)
+            try:
+                wait_until(is_quiet, 15, "the shards log nothing")
+            finally:
+                client.client_unpause()
+    assert client.get(A) == client.get(B)
+
+
+def test_min_replicas_holds_at_every_owner():
+    with harness.cluster(4, (*SETTINGS, "cluster.balance=false")) as nodes:
+        spread(nodes, "--add", "cache:")
+        configure(nodes, "min-replicas-to-write", "2")
+        status = json.loads(harness.admin(nodes.nodes[0], "/topology")[1])
+        home = {replica["node"] for shard in status["shards"] if 0 in shard.get("databases", []) for replica in shard["replicas"]}
+        outsider = next(node["name"] for node in status["nodes"] if node["id"] not in home)
+        number = int(outsider.rsplit("-", 1)[1])
+        client = client_of(nodes, number % 4 + 1)
+        client.mset({A: 0, B: 0, "home": 0})
+        nodes.kill(number)
+
+        def is_refused(key):
+            try:
+                return not client.set(key, 0)
+            except redis.ResponseError as error:
+                return "NOREPLICAS" in str(error)
+
+        wait_until(lambda: is_refused(A) and is_refused(B) and not is_refused("home"), 60, "only the owners lack a replica")
+        script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+        for write in (
+            lambda: run(client, ("INCR", A), ("INCR", B)), lambda: run(client, ("INCR", "home"), ("DEL", B)),
+            lambda: run(client, ("RENAME", A, B)), lambda: client.rename(A, B), lambda: client.eval(script, 2, A, B),
+            lambda: client.eval("#!lua\n" + script, 2, "home", B),
+        ):
+            with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+                write()
+        # The later ones find their keys already borrowed.
+        pipeline = client.pipeline(transaction=False)
+        for _ in range(10):
+            pipeline.eval("return redis.call('EXISTS', KEYS[1], KEYS[2])", 2, A, B).rename(A, B).eval(script, 2, A, B)
+        replies = pipeline.execute(raise_on_error=False)
+        assert [reply for reply in replies if "NOREPLICAS" not in str(reply)] == [2] * 10
+        assert run(client, ("GET", A), ("GET", B), ("GET", "home")) == ["0"] * 3
+        assert client.eval("return redis.call('GET', KEYS[1]) .. redis.call('GET', KEYS[2])", 2, A, B) == "00"
 
 
 def test_a_command_that_allocates_much_borrows_its_key(client):

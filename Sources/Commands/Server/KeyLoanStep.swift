@@ -3,7 +3,7 @@ import Primitives
 /// The requests with which the home shard borrows and moves spread keys, and ships commands to them (docs/internals/spread.md). Clients can't send them.
 package enum KeyLoanStep: String, CaseIterable, Sendable {
     case begin
-    /// Does nothing, but is refused if the shard has no memory for database 0. For a move, it names a slot of the source.
+    /// Does nothing, but is refused if the shard has no memory for database 0, or too few replicas. For a move, it names a slot of the source.
     case room
     case lend
     case read

@@ -45,6 +45,8 @@ struct KeyBorrower {
         /// 0 while some node can't send values in slices.
         let sliceWork: ClosedRange<Int>
         let isPaused: Bool
+        /// Whether `min-replicas-to-write` is set.
+        let requiresReplicas: Bool
         let fault: NodeFault?
     }
 
@@ -80,6 +82,8 @@ struct KeyBorrower {
         var returned: [[UInt8]] = []
         /// Whether all owners have lent, and large values are on their way.
         var isReadingPages = false
+        /// The keys whose owners have no memory left, or too few replicas.
+        var ownerErrors = NameTable<CommandError>()
 
         var graceMilliseconds: Int {
             KeyWants.graceMilliseconds(keys.count + round.keyCount) + round.byteCount / 20_000
@@ -133,6 +137,19 @@ struct KeyBorrower {
         guard let lastID else { return nil }
         let oldest = loans.filter { $1.mayBeTaken && $1.phase != .forgetting }.map(\.0).min()
         return LoanProgress(term: term, lastID: lastID, returnedID: oldest.map { $0 - 1 } ?? lastID)
+    }
+
+    /// What the owners of borrowed keys lack. It also holds for a request that finds them here without having asked for them.
+    func ownerError(ofKeys keys: [[UInt8]]) -> CommandError? {
+        var found: CommandError?
+        for loan in loans.values where !loan.ownerErrors.isEmpty {
+            for key in keys where found != .noReplicas {
+                if let index = loan.ownerErrors.index(of: key.span) {
+                    found = loan.ownerErrors[valueAt: index]
+                }
+            }
+        }
+        return found
     }
 
     func round(of loan: UInt64) -> ShippedRound? { loans[loan]?.round }
@@ -508,8 +525,8 @@ struct KeyBorrower {
             guard let votes = bytes.flatMap({ try? PartVotes(decoding: $0) }) else {
                 return beginReturn(of: id, now: now)
             }
-            let memoryError = Self.memoryError(in: answers).map { CommandError($0) }
-            changeRound(of: id) { $0.receive(votes, memoryError: memoryError, forPart: part) }
+            let ownerError = Self.ownerError(in: answers).map { CommandError($0) }
+            changeRound(of: id) { $0.receive(votes, ownerError: ownerError, forPart: part) }
             loans[id]?.callCount -= 1
         case .open(let id):
             if bytes != nil { noteOpened(id, now: now) }
@@ -523,7 +540,7 @@ struct KeyBorrower {
         case .roomForMove(let id, let group):
             guard loans[id]?.phase == .lending else { return }
             loans[id]?.callCount -= 1
-            if let error = Self.memoryError(in: answers) {
+            if let error = Self.ownerError(in: answers) {
                 beginReturn(
                     of: id, obstacle: "\(error) Shard \(group ?? .metadata) has no room", now: now)
             }
@@ -645,8 +662,8 @@ struct KeyBorrower {
         guard var parcel = answers.last?.bytes.flatMap({ try? KeyParcel(decoding: $0) }) else {
             return beginReturn(of: id, now: now)
         }
-        if let error = Self.memoryError(in: answers) {
-
+        if let error = Self.ownerError(in: answers) {
+            for key in keys { loans[id]?.ownerErrors.insert(key.span, CommandError(error)) }
             let affected = NameTable(keys)
             wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
         }
@@ -684,7 +701,7 @@ struct KeyBorrower {
             let room = KeyLoanRequest(.room, id: UInt64(shipment.storedByteCount))
             let prepare = words(
                 KeyLoanRequest(.prepare, id: id), names: shipment.keys, shipment.payload)
-            let steps = (room.id > 0 ? [words(room)] : []) + [prepare]
+            let steps = (room.id > 0 || home.requiresReplicas ? [words(room)] : []) + [prepare]
             outgoing.append(
                 (steps, shipment.slot, .prepare(id, part: shipment.part, shipment.slot)))
         }
@@ -795,7 +812,9 @@ struct KeyBorrower {
         return parts.values.map(KeyFamily.ordered)
     }
 
-    private static func memoryError(in answers: [Courier.Answer]) -> String? {
-        answers.first?.error.flatMap { $0.hasPrefix("OOM") ? $0 : nil }
+    private static func ownerError(in answers: [Courier.Answer]) -> String? {
+        answers.first?.error.flatMap {
+            $0.hasPrefix("OOM") || $0 == CommandError.noReplicas.text ? $0 : nil
+        }
     }
 }

@@ -194,12 +194,18 @@ struct KeyGate {
         }
         if ownership.hasBorrowedKey, chains.hasOlderRival(session, now: now) { return .giveWay }
         terms.hasBorrowedKey = ownership.hasBorrowedKey
-        if let cause = want?.memoryError {
+        let ownerError =
+            ownership.hasBorrowedKey ? borrower?.ownerError(ofKeys: ownership.otherKeys) : nil
+        if let cause = ownerError ?? want?.ownerError {
             if let error = Self.refusal(of: request, row, for: cause, on: shard, replicas, services)
             {
                 return .refuse(error)
             }
-            terms.isMemoryFull = true
+            if cause == .noReplicas {
+                terms.lacksReplicas = true
+            } else {
+                terms.isMemoryFull = true
+            }
         }
 
         guard terms.kind == .chained || ownership.hasScript && machine.mayLackKeys else {
@@ -266,7 +272,7 @@ struct KeyGate {
             }
             var terms = WriteTerms()
             (terms.hasBorrowedKey, terms.extraByteCount) = (true, -admission.replyByteCount)
-            if let cause = admission.memoryError ?? want?.memoryError,
+            if let cause = admission.ownerError ?? want?.ownerError,
                 let error = Self.refusal(
                     of: request, row, for: cause, on: shard, replicas, services)
             {
@@ -564,17 +570,21 @@ struct KeyGate {
             &+ UInt64(request.bytes.count) &+ UInt64(version.rawValue) << 56
     }
 
-    /// The error for a request that needs memory, when an owner of its keys has none.
+    /// The error for a request that needs the memory or the replicas that an owner of its keys lacks.
     private static func refusal(
         of request: borrowing Request, _ row: Int, for cause: CommandError, on shard: ShardIndex,
         _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) -> CommandError? {
-        guard let error = services.executor.memoryError(row, request, cause: cause),
+        let error =
+            cause == .noReplicas
+            ? replicas.errorForMissingReplicas(request, row, on: shard, services)
+            : services.executor.memoryError(row, request, cause: cause)
+        guard let error,
             !isRepeatedOnce(
                 request, row, on: replicas.shards[shard].ownedMachine,
                 now: replicas.shards[shard].appliedStamp, services.executor)
         else { return nil }
-        return replicas.memoryRefusal(error, cause: cause)
+        return cause == .noReplicas ? error : replicas.memoryRefusal(error, cause: cause)
     }
 
     /// Whether it is a transaction that has run before under its `ONCE`, and so needs no memory.

@@ -31,8 +31,8 @@ struct KeyWants {
         fileprivate(set) var isBulky = false
         fileprivate(set) var isTooLarge = false
         fileprivate var isMetered = false
-        /// Set if an owner of its keys has no memory left.
-        fileprivate(set) var memoryError: CommandError?
+        /// Set if an owner of its keys has no memory left, or too few replicas.
+        fileprivate(set) var ownerError: CommandError?
 
         fileprivate func needsAny(of others: NameTable<Void>) -> Bool {
             keys.contains { others.index(of: $0.span) != nil }
@@ -146,7 +146,7 @@ struct KeyWants {
                 wants[valueAt: index].number = round.add(plan, of: want.session.index)
             }
             for key in want.keys { keys.insert(key.span, ()) }
-            (wants[valueAt: index].loan, wants[valueAt: index].memoryError) = (loan, nil)
+            (wants[valueAt: index].loan, wants[valueAt: index].ownerError) = (loan, nil)
             if want.plan?.isLarge == true {
                 wants[valueAt: index].transfersUntil = want.addedAt.advanced(
                     milliseconds: Self.transferMilliseconds.total)
@@ -222,9 +222,13 @@ struct KeyWants {
     }
 
     mutating func note(
-        _ memoryError: CommandError, in loan: UInt64, ofKeys isAffected: ([UInt8]) -> Bool
+        _ ownerError: CommandError, in loan: UInt64, ofKeys isAffected: ([UInt8]) -> Bool
     ) {
-        change(loan) { if $0.keys.contains(where: isAffected) { $0.memoryError = memoryError } }
+        change(loan) {
+            if $0.ownerError != .noReplicas, $0.keys.contains(where: isAffected) {
+                $0.ownerError = ownerError
+            }
+        }
     }
 
     private mutating func change(_ loan: UInt64, _ body: (inout Want) -> Void) {

@@ -19,6 +19,12 @@ extension LoopCore {
         terms: inout WriteTerms, now: Moment
     ) -> Disposition? {
         let (session, group) = (requester.session, replicas.shards[shard].group)
+        // It would borrow its keys again and again until the pause ends.
+        if replicas.writeGate.isPaused, replicas.isStoppedByGate(request, row, on: shard, services)
+        {
+            keyGate.endWant(of: session, &borrower)
+            return .wait(.backlog(group))
+        }
         let disposition: Disposition
         switch keyGate.verdict(
             on: request, row, at: location, on: shard, for: requester, &borrower, now: now.boot,
@@ -172,7 +178,8 @@ extension LoopCore {
             sliceWork: machine.featureVersion >= FeatureVersion.slicedLoans
                 && services.cluster.metadata.featureVersion >= FeatureVersion.slicedLoans
                 ? services.settings.loanSliceWork : 0...0,
-            isPaused: replicas.writeGate.isPaused, fault: services.settings.fault)
+            isPaused: replicas.writeGate.isPaused,
+            requiresReplicas: replicas.writeGate.followerCount > 0, fault: services.settings.fault)
         if borrower == nil { borrower = KeyBorrower(term: view.term, home) }
         Self.advance(&borrower, home, courier, now: now, &replicas, services)
     }

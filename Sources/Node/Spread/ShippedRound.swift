@@ -20,8 +20,8 @@ struct ShippedRound {
         fileprivate var replyByteCount = 0
         fileprivate(set) var isAborted = false
         fileprivate(set) var isTooLarge = false
-        /// Set if one of the owners has no memory left.
-        fileprivate(set) var memoryError: CommandError?
+        /// Set if one of the owners has no memory left, or too few replicas.
+        fileprivate(set) var ownerError: CommandError?
         /// Whether another transaction may be the cause of either, so that this one must be tried alone.
         fileprivate(set) var isInDoubt = false
     }
@@ -157,7 +157,7 @@ struct ShippedRound {
         }
     }
 
-    mutating func receive(_ votes: PartVotes, memoryError: CommandError?, forPart index: Int) {
+    mutating func receive(_ votes: PartVotes, ownerError: CommandError?, forPart index: Int) {
         let entries = parts[index].entries
         precondition(
             votes.isTooLarge || votes.replies.count == entries.count,
@@ -167,8 +167,12 @@ struct ShippedRound {
         let largest = sizes.max() ?? 0
         var lastUsers = NameTable<UInt32>()
         for (position, (member, part)) in entries.enumerated() {
-            if let memoryError, sizes[position] > 0 {
-                members[member].votes.memoryError = memoryError
+            if ownerError == .noReplicas {
+                members[member].votes.ownerError = ownerError
+            } else if let ownerError, sizes[position] > 0,
+                members[member].votes.ownerError != .noReplicas
+            {
+                members[member].votes.ownerError = ownerError
                 if largest > max(Self.smallByteCount, 2 * sizes[position]) {
                     members[member].votes.isInDoubt = true
                 }

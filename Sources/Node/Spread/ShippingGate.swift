@@ -27,7 +27,7 @@ struct ShippingGate {
         let decision: TransactionDecision
         let remainder: [UInt8]
         let replyByteCount: Int
-        let memoryError: CommandError?
+        let ownerError: CommandError?
     }
 
     var drafts = PlanDrafts()
@@ -117,7 +117,7 @@ struct ShippingGate {
             Admission(
                 plan: member.plan, decision: decision, remainder: remainder,
                 replyByteCount: replyByteCount,
-                memoryError: member.votes.memoryError))
+                ownerError: member.votes.ownerError))
     }
 
     /// Whether the home shard's own watched keys or `ONCE` answer the transaction. Otherwise a line of clients that watch the same key
