@@ -46,7 +46,9 @@ extension ControlPlaneCore {
             return "every shard has a leader: there is nothing to recover. "
                 + "If a node has only just stopped, repeat the command in ten seconds"
         }
-        guard !lost.isEmpty || unusableReplicas.contains(where: { leaderless.contains($0.group) })
+        guard
+            !lost.isEmpty
+                || unusableReplicas(now: now).contains(where: { leaderless.contains($0.group) })
         else {
             return
                 "every node is reachable and its replicas are usable: the leaderless shards should elect leaders soon"
@@ -55,11 +57,20 @@ extension ControlPlaneCore {
     }
 
     /// Quarantined replicas, and voters whose node already hosts their successor and so no longer reports them.
-    private var unusableReplicas: [QuarantinedReplica] {
+    private func unusableReplicas(now: Instant) -> [QuarantinedReplica] {
         var unusable = quarantines.all
+        // Corruption can take a replica's ID with it. An expired report may concern an earlier replica of that node.
+        let nameless = quarantines.reported(now: now).filter { $0.replica.replica == .unknown }
         for (group, report) in groups.own {
             let members = report.status.configuration.members
             for member in members {
+                if let lost = nameless.first(where: {
+                    $0.node == member.node && $0.replica.group == group
+                }) {
+                    unusable.append(
+                        QuarantinedReplica(
+                            group: group, replica: member.replica, reason: lost.replica.reason))
+                }
                 let planned = [metadata, formerMetadata].compactMap {
                     group == .metadata
                         ? $0.nodes[member.node]?.metadataReplica
@@ -99,7 +110,9 @@ extension ControlPlaneCore {
 
     /// Lets the leaderless shards continue, once all surviving peers have reported their logs.
     mutating func continueRecovery(now: Instant, into effects: inout [ControlPlaneEffect]) {
-        let (survivors, lost, unusable) = (recoveringPeers, recovery.lostNodes, unusableReplicas)
+        let (survivors, lost, unusable) = (
+            recoveringPeers, recovery.lostNodes, unusableReplicas(now: now)
+        )
         // The voters would wait forever for a learner of an earlier release.
         let mayPromote = survivors.allSatisfy {
             peers.featureVersion(of: $0) >= FeatureVersion.spreadRules
