@@ -76,6 +76,8 @@ def all_of_redis(nodes, redis_port):
 def values(nodes, redis_port):
     """the values are those of the process and of what its clients did"""
     with nodes.connect() as client:
+        # The other event loop may not have seen the previous test's connection close yet.
+        wait_until(lambda: answered(client)["Clients"]["connected_clients"] == "1", 10, "earlier clients are gone")
         before = answered(client)
         others = [nodes.connect() for _ in range(3)]
         for number in range(200):
