@@ -70,7 +70,7 @@ package struct WriteGate: Equatable, Sendable {
                 !call.flags.isEmpty
             else { return stopsUndeclared }
             return !call.flags.contains(.noWrites)
-        // It tells the home shard whether this owner takes writes. A move goes on regardless.
+        // It tells the home shard whether this owner takes writes. A move continues regardless.
         case .keyLoan(.room)?: return !isPaused && KeyLoanRequest(.room, request)?.number == 0
         case .scripts?, .probe?, .keep?, .keyLoan?, .capture?, .durability?: return false
         case .functions?, nil: return true

@@ -22,7 +22,7 @@ enum Permissions {
             permissions.disabled.contains(row: row)
             ? UnknownCommand.error(for: request) : denial.error(for: request, row: row)
         guard case .session(.exec) = services.executor.table.rows[row].kind else { return error }
-        return CommandError("EXECABORT Transaction discarded because of: \(error.text)")
+        return .discardedTransaction(because: error)
     }
 
     /// Why a request that is still in progress is no longer allowed.
@@ -101,7 +101,7 @@ enum Permissions {
             {
                 // The others must not run without their guard.
                 guard kind == .command else {
-                    throw CommandError("EXECABORT Transaction discarded because of: \(error.text)")
+                    throw .discardedTransaction(because: error)
                 }
                 let reply = Array("-\(error.text)\r\n".utf8)
                 if services.cluster.metadata.featureVersion < FeatureVersion.onceWithoutPermissions

@@ -364,9 +364,8 @@ extension ExecutionServices where Self: ~Copyable {
         writer.dropReply()
         context.madeBeforeTransaction = nil
         if context.report.wait == nil {
-            writer.error(
-                "EXECABORT Transaction discarded because of: \(String(decoding: cause, as: UTF8.self))"
-            )
+            let error = CommandError(String(decoding: cause, as: UTF8.self))
+            writer.error(CommandError.discardedTransaction(because: error).text)
         }
         return true
     }

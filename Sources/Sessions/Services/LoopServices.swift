@@ -205,16 +205,14 @@ package struct LoopServices: ~Copyable {
         guard case .session(.exec) = executor.table.rows[row].kind else {
             return .wrongArgumentCount(name)
         }
-        return CommandError(
-            "EXECABORT Transaction discarded because of: wrong number of arguments for '\(name)' command"
-        )
+        return .discardedTransaction(
+            because: CommandError("wrong number of arguments for '\(name)' command"))
     }
 
     @inline(never)
     package func authenticationError(for row: Int) -> CommandError {
         guard case .session(.exec) = executor.table.rows[row].kind else { return .noAuth }
-        return CommandError(
-            "EXECABORT Transaction discarded because of: \(CommandError.noAuth.text)")
+        return .discardedTransaction(because: .noAuth)
     }
 
     /// Counts the keys that a read has looked up; its reply is written.

@@ -19,27 +19,9 @@ extension CommandExecutor {
     package func refusal(ofDeclaredScriptIn request: borrowing Request, on machine: ReplicatedState)
         -> CommandError?
     {
-        guard machine.featureVersion >= FeatureVersion.wholeScriptRefusals else { return nil }
-        var frame = RequestFrame()
-        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
-            let word = request[position]
-            switch TransactionRequest.Queued(word) {
-            case .command?, .condition?: break
-            case .once?, .reply?, .denied?, nil: continue
-            }
-            let bytes = word.extracting(1..<word.count)
-            if let row = parseKept(bytes, into: &frame),
-                declaresNeedOfMemory(row, Request(bytes: bytes, frame: frame), on: machine)
-            {
-                return .discardedTransaction(because: .outOfMemory)
-            }
-        }
-        return nil
-    }
-}
-
-extension CommandError {
-    package static func discardedTransaction(because cause: CommandError) -> CommandError {
-        CommandError("EXECABORT Transaction discarded because of: \(cause.text)")
+        guard machine.featureVersion >= FeatureVersion.wholeScriptRefusals,
+            containsQueued(in: request, where: { declaresNeedOfMemory($0, $1, on: machine) })
+        else { return nil }
+        return .discardedTransaction(because: .outOfMemory)
     }
 }

@@ -507,20 +507,8 @@ package struct CommandExecutor: ~Copyable {
             if request.count == 4, table.rows[row].shardedUse == .streamEvery { return nil }
             return table.rows[row].needsMemory ? cause : nil
         }
-        var frame = RequestFrame()
-        for position in TransactionRequest.queued(in: request) ?? 0..<0 {
-            let word = request[position]
-            switch TransactionRequest.Queued(word) {
-            case .command?, .once?: break
-            case .condition?, .reply?, .denied?, nil: continue
-            }
-            if let row = parseKept(word.extracting(1..<word.count), into: &frame),
-                table.rows[row].needsMemory
-            {
-                return .discardedTransaction(because: cause)
-            }
-        }
-        return nil
+        let needsMemory = containsQueued(in: request) { row, _ in table.rows[row].needsMemory }
+        return needsMemory ? .discardedTransaction(because: cause) : nil
     }
 
     /// The feature version that an entry with the request must have; for a transaction, the highest of its commands.
