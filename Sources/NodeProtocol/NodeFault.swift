@@ -142,6 +142,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case decisionLostInFailover
     /// A read-only transaction across shards accepts keys that have changed since it read them.
     case readNotValidated
+    /// `MGET`, `MSET` and their like run slot by slot on spread keys.
+    case multiKeyCommandTorn
     /// A move's destination doesn't continue the source's fencing tokens.
     case moveDropsTokens
     /// A key's notifications don't wait for those of the shard that had it before.

@@ -16,6 +16,8 @@ package struct FanOut {
         indirect case whileKeysMove(SpreadSweep)
         /// The keys of a read-only transaction may change between its owners' replies.
         indirect case afterConflict(ValidatedRead)
+        /// The command is wrapped in a transaction, which its keys may rule out.
+        indirect case asTransaction(MultiKeyCommand)
         /// The shard may refuse a `SORT` whose patterns name keys of other shards.
         indirect case keyByKey(ScatteredSort)
         /// The value that is read first goes to another database.
@@ -43,6 +45,7 @@ package struct FanOut {
     var endsWithClient: Bool {
         switch retry {
         case .afterConflict, .keyByKey: true
+        case .asTransaction(let command): command.isValidatedRead
         case .afterShardSplit, .asOrdinaryKey, .whileKeysMove, .inOtherDatabase, nil: false
         }
     }
@@ -52,7 +55,7 @@ package struct FanOut {
         switch retry {
         case .afterShardSplit(_, _, let database): database
         case .asOrdinaryKey(_, _, let location): location.database
-        case .whileKeysMove, .afterConflict, .keyByKey: .whole(0)
+        case .whileKeysMove, .afterConflict, .asTransaction, .keyByKey: .whole(0)
         case .inOtherDatabase, nil: .sharded
         }
     }
@@ -142,6 +145,12 @@ package struct FanOut {
         case .afterConflict(var read):
             defer { retry = .afterConflict(read) }
             return read.step(after: replies, &services)
+        case .asTransaction(var command):
+            guard let step = command.step(after: replies, &services) else {
+                return .ask(command.roundBySlot(services))
+            }
+            retry = .asTransaction(command)
+            return step
         case .keyByKey(var sort):
             defer { retry = .keyByKey(sort) }
             return sort.step(after: replies, &services)

@@ -1,7 +1,7 @@
 import Commands
 import Sessions
 
-/// What follows a round of a ``SpreadSweep``, a ``ValidatedRead``, a ``ScatteredSort`` or a ``DatabaseCopy``.
+/// What follows a round of a ``SpreadSweep``, a ``ValidatedRead``, a ``MultiKeyCommand``, a ``ScatteredSort`` or a ``DatabaseCopy``.
 enum RoundStep {
     case ask(ScatterPlan)
     case answer(ReplyMerger, SubrequestReplies)

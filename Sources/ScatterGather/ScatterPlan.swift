@@ -30,16 +30,20 @@ package struct ScatterPlan {
         for part in parts { requests.append(request: part.words) }
     }
 
+    /// An encoded transaction with spread keys, for the home shard.
+    init(atHome transaction: [UInt8]) {
+        (requests, merger) = (transaction, .concatenation)
+        locations = [KeyLocation(slot: SpreadRules.homeSlot, database: SpreadRules.database)]
+    }
+
     /// A multi-key command as one request for each slot.
     ///
-    /// `keys` are the positions of the keys in `request`; each begins `wordCount` words that belong together. Words after the last
-    /// key's are repeated in every request. With `rules`, they
-    /// are keys of database 0, not of the sharded keyspace.
-    package init(
-        _ request: borrowing Request, keys: [Int], wordCount: Int,
-        _ splitting: Splitting,
-        isWrite: Bool, rules: SpreadRules? = nil
-    ) {
+    /// Words after the last key's are repeated in every request. With `rules`, the keys are those of database 0, not of the sharded keyspace.
+    package init(bySlot request: borrowing Request, _ row: DispatchTable.Row, rules: SpreadRules?) {
+        guard let splitting = row.splitting, let keys = row.keys.indices(in: request) else {
+            preconditionFailure("a command that can't be split")
+        }
+        let wordCount = row.keys.step
         // The position in the command of each key of the pipeline.
         var order: [Int] = []
         order.reserveCapacity(keys.count)
@@ -75,7 +79,7 @@ package struct ScatterPlan {
         reusesCarrier = true
         switch splitting {
         case .values: merger = .values(order)
-        case .sum: merger = isWrite ? .changes : .sum
+        case .sum: merger = row.kind.isWrite ? .changes : .sum
         case .allOK: merger = .allOK
         }
     }

@@ -8,7 +8,7 @@ import Topology
 /// The rounds of a read-only `SORT` whose patterns may name keys of several shards (docs/internals/spread.md). The client's node runs them.
 ///
 /// The key's shard gets the first try, which is atomic. If it refuses, this lists the elements, fetches their weights, orders them, and
-/// fetches the values of the chosen ones. Like `MGET`, that reads each key at its own moment.
+/// fetches the values of the chosen ones. That reads each key at its own moment.
 package struct ScatteredSort {
     private enum Phase {
         case trying
@@ -223,7 +223,7 @@ package struct ScatteredSort {
     /// A key of another type counts as missing.
     private static func value(in reply: Reply) throws(CommandError) -> [UInt8]? {
         if case .error(let text) = reply, !text.hasPrefix("WRONGTYPE"),
-            text.firstRange(of: " a sharded stream") == nil
+            !CommandError(text).isOfShardedStream
         {
             throw CommandError(text)
         }

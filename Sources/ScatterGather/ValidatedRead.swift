@@ -111,11 +111,7 @@ package struct ValidatedRead {
 
     private mutating func freeze() -> RoundStep {
         (phase, votes) = (.freezing, [])
-        var round = ScatterPlan([], .concatenation)
-        round.add(
-            encoded: request,
-            at: KeyLocation(slot: SpreadRules.homeSlot, database: SpreadRules.database))
-        return .ask(round)
+        return .ask(ScatterPlan(atHome: request))
     }
 
     private static func answer(_ reply: [UInt8]) -> RoundStep {

@@ -379,29 +379,6 @@ extension LoopCore {
 
     // MARK: Subrequests
 
-    /// Splits a standalone client's command whose keys lie in several slots, if proxies for Redis split it
-    /// too.
-    mutating func splitBySlot(
-        _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
-    ) -> Disposition {
-        let command = services.executor.table.rows[row]
-        guard let splitting = command.splitting, let keys = command.keys.indices(in: request) else {
-            return services.refuse(Requester(index), services.crossSlot(for: index))
-        }
-        guard (request.count - 1) % command.keys.step == 0 else {
-            return services.refuse(Requester(index), services.wrongArgumentCount(of: row))
-        }
-        guard services.connections[index].hasNoPendingReplies else {
-            return .wait(.replies)
-        }
-        let plan = ScatterPlan(
-            request, keys: keys, wordCount: command.keys.step, splitting,
-            isWrite: command.kind.isWrite,
-            rules: services.connections[index].database.isSharded
-                ? nil : services.cluster.spreadRules)
-        return scatter(plan, row: row, for: index, now: now)
-    }
-
     /// - Returns: `nil` unless the request is a standalone client's `COPY` to another database.
     @inline(never)
     mutating func copyToOtherDatabase(

@@ -167,7 +167,7 @@ extension LoopCore {
                     ofBlocking: request, found, by: services.cluster.spreadRules))
         case .crossSlot
         where services.connections[index].isStandaloneClient && shardSlot == nil:
-            return splitBySlot(request, row: found, from: index, now: now)
+            return runAcrossSlots(request, row: found, from: index, now: now)
         case .crossSlot: return services.refuse(requester, .crossSlot)
         case .none:
             guard let message = services.executor.table.heard[found].message else {

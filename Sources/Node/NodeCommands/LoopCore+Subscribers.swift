@@ -412,7 +412,9 @@ extension LoopCore {
         _ request: borrowing Request, _ row: Int, _ kind: DispatchTable.Kind, of index: SessionIndex
     ) -> Bool {
         guard case .session(.exec) = kind else {
-            return spreadSlot(of: request, row) == .one(SpreadRules.homeSlot)
+            let verdict = spreadSlot(of: request, row)
+            return verdict == .one(SpreadRules.homeSlot)
+                || verdict == .crossSlot && services.cluster.spreadRules.isChanging
         }
         return services.connections[index].transaction.destination?.slot == SpreadRules.homeSlot
     }

@@ -396,64 +396,6 @@ extension LoopCore {
         return disposition
     }
 
-    /// Allows the commands of a transaction with spread keys to be shipped, and runs a read-only one from here.
-    ///
-    /// - Returns: `nil` if the request must go to the home shard.
-    @inline(never)
-    private mutating func execAcrossShards(row: Int, of index: SessionIndex, now: Moment)
-        -> Disposition?
-    {
-        // A tracking client's reads are registered on the home shard, and its invalidations must come with its reply.
-        guard services.cluster.metadata.featureVersion >= FeatureVersion.shippedCommands,
-            !services.connections[index].transaction.hasScript, !subscribers.isTracked(index)
-        else { return nil }
-        let isWrite = services.connections[index].transaction.isWrite
-        guard isWrite || services.connections[index].hasNoPendingReplies else {
-            return .wait(.replies)
-        }
-        var made = services.connections[index].transaction.takeRequest()
-        let progress = isWrite ? .needsHome : planRead(made, of: index, now: now)
-        if case .incomplete = progress {} else { TransactionRequest.allowShipping(&made) }
-        services.connections[index].transaction.putBack(made)
-        switch progress {
-        case .needsHome: return nil
-        case .incomplete:
-            services.executor.workInTurn += services.settings.turnWorkByteCount
-            return .wait(.turn)
-        case .complete(let plan):
-            let read = ValidatedRead(made, plan, version: services.connections[index].version)
-            services.connections[index].transaction.end()
-            return scatter(
-                read.nextReads, row: row, retry: .afterConflict(read), for: index, now: now)
-        }
-    }
-
-    private enum ReadProgress {
-        case incomplete
-        case complete(TransactionPlan)
-        case needsHome
-    }
-
-    /// Takes a slice of planning a read-only transaction.
-    private mutating func planRead(_ made: [UInt8], of index: SessionIndex, now: Moment)
-        -> ReadProgress
-    {
-        var frame = RequestFrame()
-        guard services.executor.parseKept(made.span, into: &frame) != nil else { return .needsHome }
-        let request = Request(bytes: made.span, frame: frame)
-        // An earlier attempt has set the flag, and then had to wait for the home shard.
-        guard !TransactionRequest.allowsShipping(request) else { return .needsHome }
-        let version = services.connections[index].version
-        let (rules, table) = (services.cluster.spreadRules, services.cluster.metadata.slotTable)
-        let plan = readPlans.advance(
-            TransactionPlan(of: request, isWrite: false, version: version, by: rules, table),
-            through: request, of: index,
-            fingerprint: KeyGate.fingerprint(of: request, isExact: true, version), now: now.boot,
-            services.executor)
-        guard let plan else { return .incomplete }
-        return plan.parts.isEmpty || plan.keepsWords ? .needsHome : .complete(plan)
-    }
-
     /// `EXEC` with ``ServerCommands``. It remains the connection's next request, and is retried after each step that waits.
     @inline(never)
     private mutating func execInSteps(

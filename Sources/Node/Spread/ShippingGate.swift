@@ -49,7 +49,8 @@ struct ShippingGate {
             TransactionPlan(
                 of: request, isWrite: services.executor.table.rows[row].kind.isWrite,
                 version: services.connections[session].version, by: machine.spreadRules,
-                services.cluster.metadata.slotTable, home: machine),
+                services.cluster.metadata.slotTable, home: machine,
+                countsCalls: !services.connections[session].carriesSubrequests),
             through: request, of: session, fingerprint: fingerprint, now: now, services.executor)
         guard let plan else { return .giveWay }
         return plan.parts.isEmpty ? .borrow : .request(plan)

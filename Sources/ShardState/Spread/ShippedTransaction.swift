@@ -11,7 +11,7 @@ struct ShippedTransaction {
     enum WordKind: UInt8 {
         case watched = 0
         case command = 1
-        /// A further share of a ``SplitCommand``, which the statistics don't count.
+        /// A command that the statistics don't count, such as a further share of a ``SplitCommand``.
         case share = 2
     }
 

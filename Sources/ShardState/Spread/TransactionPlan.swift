@@ -69,6 +69,7 @@ package struct TransactionPlan {
     private let table: SlotTable
     private let homeSlots: ServedSlots
     private let isOfHome: Bool
+    private let countsCalls: Bool
     private let pageSlotCount: Int
     /// Off where the home shard's share could fail, or `ONCE` must recognize the command.
     private var maySplit: Bool
@@ -83,11 +84,12 @@ package struct TransactionPlan {
     private var needsSecondPass = false
 
     /// With `home`, its own keys stay. Otherwise the home shard is an owner like any other, and planning ends early with ``keepsWords``.
+    /// Without `countsCalls`, the owners leave the commands out of their statistics, because the client's node counts its own command.
     package init(
         of request: borrowing Request, isWrite: Bool, version: RESPVersion, by rules: SpreadRules,
-        _ table: SlotTable, home: ReplicatedState? = nil
+        _ table: SlotTable, home: ReplicatedState? = nil, countsCalls: Bool
     ) {
-        (self.isWrite, self.version) = (isWrite, version)
+        (self.isWrite, self.version, self.countsCalls) = (isWrite, version, countsCalls)
         (self.rules, self.table, homeSlots) = (rules, table, home?.slots ?? ServedSlots())
         isOfHome = home != nil
         maySplit = home?.numberedDatabases[0].keyspace.shardedStreamCount ?? 0 == 0
@@ -374,7 +376,9 @@ package struct TransactionPlan {
             parts.append(Part(page: page, slots: slot...slot))
         }
         parts[index].slots = parts[index].slots.extended(to: slot...slot)
-        ShippedTransaction.append(word, as: kind, at: slot, to: &parts[index].words)
+        ShippedTransaction.append(
+            word, as: kind == .command && !countsCalls ? .share : kind, at: slot,
+            to: &parts[index].words)
         byteCount += word.count
         if needsMemory { parts[index].storedByteCount += word.count }
         return UInt16(index)

@@ -85,6 +85,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case predecessorIgnored = "predecessor-ignored"
     case decisionLostInFailover = "decision-lost-in-failover"
     case readNotValidated = "read-not-validated"
+    case multiKeyCommandTorn = "multi-key-command-torn"
     case childHeardLate = "child-heard-late"
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
@@ -195,6 +196,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
             .spreadKeysStayWithParent, .lentKeyServed, .voidReleasesLiveLoan, .snapshotMissesLedger,
             .childMissesLedger, .chainOutlivesDetour, .windowAdvancesEarly, .watchIgnoresOwner,
             .scriptTakenForRead, .predecessorIgnored, .decisionLostInFailover, .readNotValidated,
+            .multiKeyCommandTorn,
         ]
         if [.loanWithoutBarrier, .snapshotMissesEvents, .childMissesCaptures].contains(self) {
             return SimulationPlan.firstCaptureSeed
@@ -321,6 +323,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .predecessorIgnored: "a shipped transaction commits without one that it has seen"
         case .decisionLostInFailover:
             "a new home leader aborts committed transactions at their owners"
+        case .multiKeyCommandTorn: "MGET and MSET of spread keys run shard by shard"
         case .readNotValidated: "a read-only transaction across shards accepts changed keys"
         case .moveDropsTokens: "a free lock moves to a shard with lower fencing tokens"
         case .eventsOvertakeCustody: "a key's notifications from two shards overtake each other"
@@ -487,6 +490,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .predecessorIgnored: .node(.predecessorIgnored)
         case .decisionLostInFailover: .node(.decisionLostInFailover)
         case .readNotValidated: .node(.readNotValidated)
+        case .multiKeyCommandTorn: .node(.multiKeyCommandTorn)
         case .moveDropsTokens: .node(.moveDropsTokens)
         case .eventsOvertakeCustody: .node(.eventsOvertakeCustody)
         case .loanedKeyEvicted: .node(.loanedKeyEvicted)

@@ -121,9 +121,8 @@ package struct SpreadRequest: Sendable {
         // Lua's numbers can't hold all of their integers.
         case .lock, .cache: isWrapped = draw < 2
         default:
-            let isScattered = Self.isScattered(operation) && Self.spanSlots(declared)
             isWrapped = draw == 0
-            guard !isWrapped, fitsScript, draw < 3 || isScattered else { break }
+            guard !isWrapped, fitsScript, draw < 3 else { break }
             declared = declare(declared, &generator)
             arguments = Self.script(Self.oneCall, keys: declared, arguments)
         }
@@ -171,14 +170,6 @@ package struct SpreadRequest: Sendable {
         _ text: String, isReadOnly: Bool = false, keys: [[UInt8]], _ words: [[UInt8]]
     ) -> [[UInt8]] {
         [isReadOnly ? "EVAL_RO" : "EVAL", text, "\(keys.count)"].map { .ascii($0) } + keys + words
-    }
-
-    /// Whether the plain command runs shard by shard, and so is not atomic.
-    private static func isScattered(_ operation: Operation) -> Bool {
-        switch operation {
-        case .delete, .exists, .setSeveral, .getSeveral: true
-        default: false
-        }
     }
 
     private static func spanSlots(_ keys: [[UInt8]]) -> Bool {
