@@ -40,6 +40,7 @@ package struct Forwarding: ~Copyable {
     package var cutOffMessages: [Announcement] = []
     /// Where the last frame has replies to read batches.
     package var batchReplies: [Range<Int>] = []
+    package var rollCallAnswers = RollCallAnswers()
     private(set) var positions = LeaderPositions()
     private var pinCount: UInt64 = 0
     /// Set when refused requests have gone to another flow, which may have had its turn to resend.
@@ -298,8 +299,9 @@ package struct Forwarding: ~Copyable {
                     positions.follow(term: term, of: group)
                 }
             case .batchReply(_, let bytes): batchReplies.append(bytes)
+            case .rollCall(let group, let round): rollCallAnswers.add(round, of: group, for: node)
             case .request, .part, .closed, .unblock, .interests, .keepalive, .hold, .settle, .batch,
-                .vote:
+                .vote, .present:
                 break
             }
         }

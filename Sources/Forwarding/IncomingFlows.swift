@@ -101,6 +101,7 @@ package struct IncomingFlows: ~Copyable {
     private var lastSweepAt = Instant.zero
     private var lastTickAt = Instant.zero
     private var lastBusyReportAt = Instant.zero
+    package var rollCall = RollCall()
 
     package init() {}
 
@@ -308,6 +309,14 @@ package struct IncomingFlows: ~Copyable {
         return ForwardNumber(attempt: attempt, number: number)
     }
 
+    /// The reply number behind those of all requests that the flow has received.
+    package func endSequence(of session: SessionIndex) -> UInt64? {
+        guard let attempt = flows[session]?.address.attempt, let next = flows[session]?.next else {
+            return nil
+        }
+        return ForwardNumber(attempt: attempt, number: next).sequence
+    }
+
     /// Whether a request of the flow may be done by the leader of `group` in `term`.
     package mutating func mayDo(_ session: SessionIndex, in group: GroupID, term: Term) -> Bool {
         flows[session]?.mayDo(in: group, term: term) ?? false
@@ -367,9 +376,8 @@ package struct IncomingFlows: ~Copyable {
         if services.connections[session].waitingPlace != nil {
             flows[session]?.lastUsedAt = now.boot
         }
-        guard let flow = flows[session] else { return }
-        let next = ForwardNumber(attempt: flow.address.attempt, number: flow.next)
-        services.connections.cancelWait(of: session, before: next.sequence)
+        guard let end = endSequence(of: session) else { return }
+        services.connections.cancelWait(of: session, before: end)
     }
 
     /// The same for all clients of a loop, oldest wait first: they block again in that order.
@@ -392,13 +400,18 @@ package struct IncomingFlows: ~Copyable {
         }
     }
 
-    /// Cancels the waits of nodes that send no keepalives: they hang or are cut off. Called with each tick.
+    /// Cancels the waits of nodes that send no keepalives or answer no roll call: they hang or are cut off. Called with each tick.
     package mutating func cancelWaitsOfSilentNodes(now: Moment, using services: inout LoopServices)
     {
         // A stall of this loop is not the others' silence.
         let elapsed = min(now.boot.milliseconds(since: lastTickAt), longestTickMilliseconds)
         lastTickAt = now.boot
         let limit = max(services.settings.raft.electionMilliseconds, shortestSilenceMilliseconds)
+        if !rollCall.isEmpty {
+            for origin in rollCall.tick(milliseconds: elapsed, limit: limit, services) {
+                cancelWaits(of: origin, now: now, using: &services)
+            }
+        }
         for (position, origin) in origins.keys.enumerated() {
             guard origins[valueAt: position].addSilence(milliseconds: elapsed, limit: limit),
                 origin.node != services.settings.nodeID,

@@ -162,6 +162,8 @@ package enum NodeFault: String, CaseIterable, Sendable {
     case unappliedWaiterServed
     /// The blocked clients of a silent node keep their waits.
     case hungNodeServed
+    /// A write serves the blocked pops of other event loops without a roll call.
+    case rollCallSkipped
     /// The worker executes a suspended script's last command again.
     case resumedScriptRepeatsCall
     /// An aborted script keeps its writes.

@@ -107,7 +107,8 @@ enum FrameFuzz {
                 ForwardFrame.append(
                     request: body.span.extracting(range), at: target, version: version, of: key,
                     place, occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
-            case .closed, .reply, .keepalive, .hold, .vote, .busy, .position: return
+            case .closed, .reply, .keepalive, .hold, .vote, .rollCall, .present, .busy, .position:
+                return
             case .settle(let key, let range):
                 ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
             case .batch(let key, let range):

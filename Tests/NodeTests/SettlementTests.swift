@@ -84,7 +84,8 @@ import Testing
         arguments: [true, false])
     func blocked(isServedBefore: Bool) throws {
         let rig = try makeRig()
-        let (worker, producer) = (rig.connect(1, .plain), rig.connect(2, .plain))
+        // A push from another node would wait for a roll call, which the loss prevents.
+        let (worker, producer) = (rig.connect(1, .plain), rig.connect(1, .plain))
         _ = rig.run(words("BRPOP q 0"), on: worker)
         _ = rig.run(words("SET other 1"), on: producer)
         rig.advance(milliseconds: 33_000)

@@ -616,6 +616,7 @@ extension LoopCore {
                         afterMilliseconds: administration.parameters.busyMilliseconds, now: now.boot
                     ) != false
             } ?? true
+        case .rollCall(let group): passesRollCall(nil, of: index, to: group)
         case .memory: replicas.memory.isJustCounted
         case .longReply: !isSendingReply(to: index)
         case .replyMemory: !services.isTurnSpent && !services.holdsLargeReplies(to: index)

@@ -110,6 +110,8 @@ extension LoopCore {
                 services.connections.probesReplies = true
             case .vote(let vote):
                 if replicas.isConfirmed(by: vote, of: node) { votedGroups.append(vote.group) }
+            case .present(let group, let round):
+                incoming.rollCall.noteAnswer(to: round, of: group, from: origin)
             case .interests(let place):
                 receive(
                     place.chunk(in: frame.body),
@@ -121,8 +123,7 @@ extension LoopCore {
             case .batch(let key, let range):
                 try receiveBatch(frame.body, in: range, from: address(of: key), now: now)
             case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
-                .receipt,
-                .position:
+                .receipt, .position, .rollCall:
                 break
             }
         }
@@ -541,7 +542,7 @@ extension LoopCore {
                     services.cluster.forgetLeader(of: report.group, term: report.term)
                 }
             }
-        case .continueApplying: break
+        case .continueApplying: forwarding.rollCallAnswers.notePoll()
         case .continueInBackground: replicas.continueInBackground(using: &services)
         }
         if replicas.hasEvents { takeReplicaEvents(now: now) }

@@ -537,6 +537,9 @@ extension LoopCore {
         guard let shard = replicas.shard(of: slot),
             !mayForward || request.bytes.count < replicas.memory.obtainable,
             replicas.servesAnyKey(shard, now: now),
+            incoming.rollCall.isEmpty
+                || !replicas.shards[shard].ownedMachine.hasClientBlocked(
+                    on: request[1], in: database),
             !services.cluster.hasHadRules
                 || keyGate.isClear(
                     request, in: database, of: index, on: shard, replicas, services)
@@ -592,7 +595,9 @@ extension LoopCore {
         let used =
             path == .write
             ? PipelineRuns.write(
-                &ahead, in: bytes, of: index, now: now, &replicas, &forwarding, &keyGate, &services)
+                &ahead, in: bytes, of: index, stopsAtAwaitedKeys: !incoming.rollCall.isEmpty,
+                now: now,
+                &replicas, &forwarding, &keyGate, &services)
             : PipelineRuns.read(
                 &ahead, in: bytes, of: index, now: now, &replicas, &followerReads, &forwarding,
                 &keyGate,

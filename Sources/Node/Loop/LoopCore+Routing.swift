@@ -302,6 +302,11 @@ extension LoopCore {
         if services.executor.keySampler.isActive, location.database == KeySampler.database {
             sampleElementKeys(of: request, row: row, on: shard)
         }
+        if isWrite, !incoming.rollCall.isEmpty,
+            awaitsRollCall(request, row, in: location.database, on: shard, for: requester)
+        {
+            return .wait(.rollCall(replicas.shards[shard].group))
+        }
         var terms = WriteTerms()
         if services.cluster.hasHadRules,
             let disposition = enterGate(
@@ -644,7 +649,9 @@ extension LoopCore {
         if reason == .confirmation {
             services.connections[index].resendTicket = services.connections[index].readTicket
         }
-        if [.turn, .replyMemory, .busy(group), .backlog(group), .window(group)].contains(reason) {
+        if [.turn, .replyMemory, .busy(group), .backlog(group), .window(group), .rollCall(group)]
+            .contains(reason)
+        {
             forwarding.noteWaitForOwn(of: index, record.group, now: now)
         }
         return false

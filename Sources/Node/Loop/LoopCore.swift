@@ -275,6 +275,10 @@ package struct LoopCore: ~Copyable {
         if !staleReads.isIdle { staleReads.sendProbes(now: now.boot, replicas, &services) }
         if batcher.hasUnsent { batcher.send(now: now, &services) }
         migrator.endTurn(using: &services)
+        if incoming.rollCall.hasUnsent { incoming.rollCall.sendRound(using: &services) }
+        if !forwarding.rollCallAnswers.isEmpty {
+            forwarding.rollCallAnswers.endTurn(using: &services)
+        }
         if !replicas.unconfirmedShards.isEmpty {
             replicas.sendReadRounds(now: now, using: &services)
         }
@@ -422,6 +426,7 @@ package struct LoopCore: ~Copyable {
         guard let index = services.connections.session(ticket.session) else { return }
         switch services.connections[index].origin {
         case .flow(let address):
+            enroll(index, of: address)
             services.outbox.sendWaiting(
                 ForwardNumber(sequence: ticket.sequence), request: request, as: number, to: address)
         case .client, .split:

@@ -74,10 +74,14 @@ struct LoopRelay {
             }
         case .vote(let vote):
             append(for: vote.group, services) { ForwardFrame.append(vote, to: &$0) }
+        case .present(let group, let round):
+            append(for: group, services) {
+                ForwardFrame.append(.present, round: round, of: group, to: &$0)
+            }
         case .hold(let isHeld):
             append(for: nil, services) { ForwardFrame.append(hold: isHeld, to: &$0) }
         case .batchReply, .reply, .refusal, .detour, .waits, .sharded, .news, .busy, .verdict,
-            .receipt, .position:
+            .receipt, .position, .rollCall:
             false
         }
     }

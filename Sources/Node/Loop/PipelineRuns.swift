@@ -82,8 +82,8 @@ enum PipelineRuns {
     @inline(never)
     static func write(
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
-        now: Moment, _ replicas: inout Replicas, _ forwarding: inout Forwarding,
-        _ gate: inout KeyGate, _ services: inout LoopServices
+        stopsAtAwaitedKeys: Bool, now: Moment, _ replicas: inout Replicas,
+        _ forwarding: inout Forwarding, _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int {
         guard RequestAdmission.allowsRun(index, &services),
             services.connections[index].roundReadCount == 0,
@@ -120,6 +120,12 @@ enum PipelineRuns {
             }
             let request = bytes.extracting(used..<used &+ Int(parsed.byteCount))
             guard replicas.hasCertainRoom(shard, for: request.count, services) else { break }
+            if stopsAtAwaitedKeys,
+                replicas.shards[shard].ownedMachine.hasClientBlocked(
+                    on: ahead.request(parsed, in: request)[1], in: database)
+            {
+                break
+            }
             if mayForward {
                 guard request.count < replicas.memory.obtainable,
                     run.count > 0

@@ -61,7 +61,7 @@ extension LoopServices {
         case .leader, .backlog, .window, .busy, .memory, .longRequest, .longReply, .replyMemory,
             .requestMemory, .round, .confirmation, .readIndex, .output, .pendingReplies, .turn,
             .migration,
-            .masterCheck,
+            .masterCheck, .rollCall,
             .admission,
             nil:
             false

@@ -489,7 +489,7 @@ package struct Connections: ~Copyable {
         case .requestMemory: !budget.holdsInput(of: index)
         case .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory, .leader,
             .pause,
-            .turn, .migration, .masterCheck:
+            .turn, .migration, .masterCheck, .rollCall:
             true
         }
     }
@@ -527,7 +527,7 @@ package struct Connections: ~Copyable {
             switch sessions[index].waitReason {
             case .leader(let awaited), .backlog(let awaited), .window(let awaited),
                 .longRequest(let awaited),
-                .busy(let awaited), .round(let awaited):
+                .busy(let awaited), .round(let awaited), .rollCall(let awaited):
                 awaited == group
             case .memory, .longReply, .replyMemory, .requestMemory, .replies, .output,
                 .pendingReplies, .pause, .turn, .migration, .masterCheck, .confirmation, .readIndex,

@@ -53,6 +53,8 @@ package enum WaitReason: Equatable, Sendable {
     case round(GroupID)
     /// A heartbeat round must confirm that this node still leads the shard.
     case confirmation
+    /// A write could serve clients that are blocked elsewhere, whose event loops must first confirm that they are still there.
+    case rollCall(GroupID)
     /// A read waits for the leader's read index, to be served by a follower here or on another node.
     case readIndex
     /// What the session asked for before must be answered first.
@@ -77,7 +79,7 @@ package enum WaitReason: Equatable, Sendable {
     package var isPolled: Bool {
         switch self {
         case .leader, .backlog, .window, .longRequest, .busy, .memory, .longReply, .replyMemory,
-            .requestMemory, .pause, .turn, .migration, .masterCheck:
+            .requestMemory, .pause, .turn, .migration, .masterCheck, .rollCall:
             true
         case .round, .confirmation, .readIndex, .replies, .output, .pendingReplies, .admission:
             false
@@ -89,7 +91,7 @@ package enum WaitReason: Equatable, Sendable {
         switch self {
         case .backlog, .window, .busy, .turn, .confirmation, .readIndex, .admission: true
         case .leader, .longRequest, .memory, .longReply, .replyMemory, .requestMemory, .round,
-            .replies, .output, .pendingReplies, .pause, .migration, .masterCheck:
+            .replies, .output, .pendingReplies, .pause, .migration, .masterCheck, .rollCall:
             false
         }
     }

@@ -78,6 +78,8 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 25 batchReply  UInt32 byte count · ``ReadBatch/Reply``
 /// 26 hold    UInt8 1 to hold large replies, 0 to release them (``ReplyHolds``); connection and group are 0 (from feature version 16 on)
 /// 27 vote    UInt64 replica · UInt64 term: a ``ReadVote``, ahead of the requests; the connection is 0 (from feature version 17 on)
+/// 28 rollCall  UInt64 round: the leader asks whether the event loop's blocked clients are still there; the connection is 0 (from feature version 17 on)
+/// 29 present  UInt64 round: the answer, behind the cancellations of the clients that have left
 /// ```
 ///
 /// From feature version 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -86,7 +88,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// A request of a pinned attempt has 64 added to its version, which is followed by ``AttemptTracking``: `UInt16` unanswered, and
 /// in request 0 `UInt64` attempt · `UInt64` term.
 ///
-/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `interests`, `keepalive`, `settle`, `hold` and `vote` go to a
+/// Numbers have their lowest byte first. Requests, `closed`, `unblock`, `interests`, `keepalive`, `settle`, `hold`, `vote` and `present` go to a
 /// leader, the others come from one.
 package enum ForwardFrame {
     package static let headerByteCount = 10
@@ -122,6 +124,8 @@ package enum ForwardFrame {
         case batchReply = 25
         case hold = 26
         case vote = 27
+        case rollCall = 28
+        case present = 29
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -287,6 +291,15 @@ package enum ForwardFrame {
 
     static let voteByteCount = 29
 
+    /// `kind` is `rollCall` or `present`.
+    package static func append(
+        _ kind: Kind, round: UInt64, of group: GroupID, to bytes: inout [UInt8]
+    ) {
+        let nobody = ConnectionID(index: 0, generation: 0)
+        append(kind, FlowKey(connection: nobody, group: group), to: &bytes)
+        bytes.append(littleEndian: round)
+    }
+
     package static func append(busy flow: FlowKey, to bytes: inout [UInt8]) {
         append(.busy, flow, to: &bytes)
     }
@@ -358,6 +371,8 @@ package struct ForwardReader {
         case keepalive(isNewLink: Bool)
         case hold(Bool)
         case vote(ReadVote)
+        case rollCall(GroupID, round: UInt64)
+        case present(GroupID, round: UInt64)
         case busy(GroupID)
         case settle(FlowKey, bytes: Range<Int>)
         case verdict(FlowKey, bytes: Range<Int>)
@@ -417,6 +432,8 @@ package struct ForwardReader {
                 ReadVote(
                     group: flow.group, replica: ReplicaID(try reader.read(UInt64.self, "replica")),
                     term: try reader.readTerm("term")))
+        case .rollCall: return .rollCall(flow.group, round: try reader.read(UInt64.self, "round"))
+        case .present: return .present(flow.group, round: try reader.read(UInt64.self, "round"))
         case .settle: return .settle(flow, bytes: try readBytes())
         case .verdict: return .verdict(flow, bytes: try readBytes())
         case .receipt: return .receipt(flow, bytes: try readBytes())

@@ -462,6 +462,29 @@ package struct Outbox: Sendable {
         ForwardFrame.append(busy: address.key, to: &replies[address.origin, default: []])
     }
 
+    /// Asks the event loop of a flow whether its blocked clients are still there.
+    package mutating func sendRollCall(_ round: UInt64, to address: FlowAddress) {
+        beginReplies(to: address)
+        ForwardFrame.append(
+            .rollCall, round: round, of: address.key.group,
+            to: &replies[address.origin, default: []])
+    }
+
+    /// Answers a roll call, behind the cancellations so far.
+    package mutating func sendPresent(_ round: UInt64, of group: GroupID, to target: ForwardTarget)
+    {
+        let header = header
+        switch target {
+        case .here: preconditionFailure("an event loop answers its own roll call")
+        case .loop(let loop):
+            ForwardFrame.append(
+                .present, round: round, of: group, to: &requestsToLoops[loop, default: header])
+        case .node(let node):
+            ForwardFrame.append(
+                .present, round: round, of: group, to: &requests[node, default: header])
+        }
+    }
+
     /// Tells a client's node that its request waits until it can be served.
     ///
     /// - Parameters:

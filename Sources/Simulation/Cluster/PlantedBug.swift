@@ -90,6 +90,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case closedWaiterServed = "closed-waiter-served"
     case unappliedWaiterServed = "unapplied-waiter-served"
     case hungNodeServed = "hung-node-served"
+    case rollCallSkipped = "roll-call-skipped"
     case attemptNotPinned = "attempt-not-pinned"
     case attemptNotFenced = "attempt-not-fenced"
     case settledEarly = "settled-early"
@@ -174,7 +175,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         ]
         let ofDrills: [Self] = [
             .promiseWaived, .clockStepIgnored, .leaderClockTrusted,
-            .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .leaseIgnoresPromises,
+            .closedWaiterServed, .unappliedWaiterServed, .hungNodeServed, .rollCallSkipped,
+            .leaseIgnoresPromises,
             .leaseKeptAfterTransfer, .abortedScriptKeepsWrites, .workerWakesNobody,
             .followerAheadOfLeader, .followerBehindReadIndex, .freshnessUnanswered,
             .freshnessUnapplied, .staleReadMissesOwnWrite, .wakingRenewsLease,
@@ -335,6 +337,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .childHeardLate: "subscribers miss the first messages of a child"
         case .closedWaiterServed: "a blocked client takes an element after it has disconnected"
         case .unappliedWaiterServed: "the same, if it disconnects before its request is applied"
+        case .rollCallSkipped:
+            "a push serves a blocked client whose node has just stopped or lost it"
         case .hungNodeServed: "the blocked clients of a node that hangs take elements"
         case .attemptNotPinned:
             "a re-elected leader executes forwarded requests of its earlier term"
@@ -502,6 +506,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .closedWaiterServed: .node(.closedWaiterServed)
         case .unappliedWaiterServed: .node(.unappliedWaiterServed)
         case .hungNodeServed: .node(.hungNodeServed)
+        case .rollCallSkipped: .node(.rollCallSkipped)
         case .attemptNotPinned: .node(.attemptNotPinned)
         case .attemptNotFenced: .node(.attemptNotFenced)
         case .settledEarly: .node(.settledEarly)

@@ -13,6 +13,8 @@ struct Drills {
     private static let clockRoundCount = 2
     /// Longer than a cancellation takes to reach the leader from another node or loop.
     private static let cancellationWindow: UInt64 = .milliseconds(150)
+    /// Longer than a request takes to block, even on a shard that was asleep.
+    private static let blockingTime: UInt64 = .milliseconds(600)
 
     /// The commands of a queue, with `Q` for its key and `N` for the number of a job.
     private struct Queue {
@@ -98,17 +100,23 @@ struct Drills {
     private func disconnectWorkers() {
         let queue = world.random.choice(of: Self.queues)
         let node = world.random.below(world.nodes.count)
-        let producerNode = world.random.chance(percent: 80) ? node : someNode(otherThan: node)
+        let areBlocked = world.random.chance(percent: 30)
+        let producerNode =
+            world.random.chance(percent: areBlocked ? 20 : 80) ? node : someNode(otherThan: node)
         connect(producer, to: producerNode)
         let workers = startWorkers(of: queue, on: node)
         let streams = workers.compactMap { world.clientStreams[$0] }
+        if areBlocked { sleep(Self.blockingTime) }
         for worker in workers {
             let limit = world.random.choice(of: [0, 3, 50])
             sleep(world.random.time(in: 0...(.milliseconds(limit))))
             disconnect(worker)
         }
         wait("the node sees the disconnections") { !streams.contains { world.streams.isOpen($0) } }
-        if producerNode != node || world.plan.loopCount > 1 { sleep(Self.cancellationWindow) }
+        // No roll call covers a request that is still on its way into the log.
+        if !areBlocked, producerNode != node || world.plan.loopCount > 1 {
+            sleep(Self.cancellationWindow)
+        }
         addJobs(1, to: queue, unlessTakenBy: "a worker that had disconnected")
     }
 
@@ -118,9 +126,10 @@ struct Drills {
         let node = world.random.below(world.nodes.count)
         connect(producer, to: someNode(otherThan: node))
         let workers = startWorkers(of: queue, on: node)
-        sleep(world.random.time(in: 0...(.milliseconds(300))))
+        let areBlocked = world.random.chance(percent: 60)
+        sleep(areBlocked ? Self.blockingTime : world.random.time(in: 0...(.milliseconds(300))))
         world.nodes[node].isPaused = true
-        sleep(.milliseconds(2_500))
+        if !areBlocked || leader == node { sleep(.milliseconds(2_500)) }
         wait("the shard has a leader that runs") { leader != node }
         addJobs(workers.count, to: queue, unlessTakenBy: "the workers of a node that hangs")
         world.resume(node)

@@ -1,0 +1,42 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// A blocked pop loses its element if the client has gone, unlike a wait for a stream's entry or a lock.
+extension CommandExecutor {
+    /// Whether a blocked request is such a pop.
+    package func isPop(kept request: [UInt8]) -> Bool {
+        var frame = RequestFrame()
+        return parseKept(request.span, into: &frame).map { table.rows[$0].alwaysBlocks } ?? false
+    }
+
+    /// Whether the write could add an element for which a pop is blocked. Scripts and the last step of a loan don't name their keys.
+    package func mayServePop(
+        _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID
+    ) -> Bool {
+        if table.isTransaction(row) {
+            return containsQueued(in: request) { mayServePop($0, $1, on: machine, in: database) }
+        }
+        let command = table.rows[row]
+        if command.mayRunScript { return true }
+        if let step = command.loanStep { return step == .return || step == .commit }
+        guard command.kind.isWrite, !command.isOfStreams, !command.coordinates,
+            command.needsMemory || !command.handsOut
+        else { return false }
+        // A command such as `LMOVE` only takes from its first key.
+        for index in (command.keys.indices(in: request) ?? []).dropFirst(command.handsOut ? 1 : 0)
+        where machine.hasClientBlocked(on: request[index], in: database) {
+            return true
+        }
+        return false
+    }
+}
+
+extension StateMachine {
+    @inline(never)
+    package func hasClientBlocked(on key: Span<UInt8>, in database: DatabaseID) -> Bool {
+        let hash = BlockedClientQueue.hash(of: key, in: database)
+        return blockedClients.mayWait(for: hash) && !blockedClients.lines(waitingFor: hash).isEmpty
+    }
+}
