@@ -309,11 +309,11 @@ package struct IncomingFlows: ~Copyable {
         return ForwardNumber(attempt: attempt, number: number)
     }
 
-    /// The reply number behind those of all requests that the flow has received.
+    /// The reply number behind those of all requests that the flow has received; `nil` for any other session.
     package func endSequence(of session: SessionIndex) -> UInt64? {
-        guard let attempt = flows[session]?.address.attempt, let next = flows[session]?.next else {
-            return nil
-        }
+        guard session < flows.endIndex, let attempt = flows[session]?.address.attempt,
+            let next = flows[session]?.next
+        else { return nil }
         return ForwardNumber(attempt: attempt, number: next).sequence
     }
 

@@ -8,12 +8,12 @@ import ShardState
 ///
 /// Invariant: when a write is admitted, each event loop with a blocked pop on its shard has answered a round that was sent after the write
 /// had arrived. Exempt are the write's own event loop, whose cancellations travel ahead of it, and one that began to wait after that.
-package struct RollCall {
+package struct RollCall: ~Copyable {
     /// What a session has received so far.
     package struct Input {
         /// Requests with a lower reply number.
         let endSequence: UInt64
-        /// For a client, whose pipeline has no numbers yet: ``Session/receivedByteCount``. Its socket isn't read while it waits.
+        /// Unless it is a flow, its next requests have no numbers yet: ``Session/receivedByteCount``. A socket isn't read while it waits.
         let byteCount: Int?
 
         package init(endSequence: UInt64, byteCount: Int?) {

@@ -35,6 +35,16 @@ package struct MultiKeyCommand {
         return bytes
     }
 
+    /// Whether a request that has reached the home shard is such a transaction. A client's own has several commands, or no carrier.
+    package static func isWrapped(
+        in request: borrowing Request, _ row: Int, of session: SessionIndex,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        services.connections[session].carriesSubrequests
+            && services.executor.table.isTransaction(row)
+            && TransactionRequest.queued(in: request) == 2..<3
+    }
+
     package var firstRound: ScatterPlan {
         read?.nextReads ?? ScatterPlan(atHome: transaction).reusingCarrier()
     }
@@ -57,7 +67,8 @@ package struct MultiKeyCommand {
     }
 
     func roundBySlot(_ services: borrowing LoopServices) -> ScatterPlan {
-        var (outer, inner) = (RequestFrame(), RequestFrame())
+        var outer = RequestFrame()
+        var inner = RequestFrame()
         guard services.executor.parseKept(transaction.span, into: &outer) != nil else {
             preconditionFailure("a transaction that was kept can't be read")
         }

@@ -66,12 +66,14 @@ import Testing
         expect(rig.inspect(0)?.appliedIndex, equals: index?.next)
     }
 
-    @Test("an answer doesn't cover a later push of the same connection", arguments: [0, 2])
-    func laterPush(node: Int) throws {
+    @Test(
+        "an answer doesn't cover a later push of the same connection", arguments: [0, 2],
+        ["RPUSH q job", "EVAL return(1) 0", "LMOVE none q LEFT LEFT"])
+    func laterPush(node: Int, first: String) throws {
         let (rig, _) = try Self.cluster()
         let producer = rig.connect(node, .plain)
         try require(rig.run([Self.pop], on: rig.connect(1, .plain)) == "")
-        try require(rig.run([Self.push], on: producer) == ":1\r\n")
+        try require(rig.run(Self.commands(first), on: producer) != "")
         rig.deliversBulk = { from, to in from != 1 && to != 1 }
         expect(rig.run([Self.push, ["LLEN", "q"]], on: producer), equals: "")
         rig.advance(milliseconds: 1000)

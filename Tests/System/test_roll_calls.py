@@ -22,8 +22,8 @@ def test_a_push_right_after_a_close_stays(nodes, command, place):
     leader, follower = leader_and_follower(nodes)
     with contextlib.ExitStack() as stack:
         proxy = stack.enter_context(proxies.running(nodes)) if place == "proxy" else None
-        producer, observer = (stack.enter_context(proxy.connect() if own and proxy else connect(nodes, follower if own else leader))
-                              for own in (False, True))
+        producer = stack.enter_context(connect(nodes, leader))
+        observer = stack.enter_context(proxy.connect() if proxy else connect(nodes, follower))
         for turn in range(30):
             key = f"{command}:{place}:{turn}"
             wait_blocked(observer, 0)

@@ -82,6 +82,8 @@ def test_json_documents_are_read_together(client):
 
 def test_a_tracking_client_hears_of_changes_to_the_keys_that_it_has_read(nodes, client):
     client.mset({A: 1, B: 1, C: 1})
+    # It waits until the owners have executed the write.
+    client.dbsize()
     with tracking(nodes) as (reader, _):
         reader.send("MGET", A, B, "home")
         assert next_reply(reader) == b"*3\r\n$1\r\n1\r\n$1\r\n1\r\n_\r\n"

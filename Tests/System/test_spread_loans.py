@@ -251,6 +251,8 @@ def invalidated_keys(client, reader):
 @pytest.mark.parametrize("options", ["", "BCAST"])
 def test_a_loan_invalidates_only_changed_keys_and_only_once(nodes, client, options):
     client.mset({A: 1, B: 1})
+    # It waits until the owners have executed the write.
+    client.dbsize()
     with tracking(nodes, options) as (reader, _):
         # These keep the feeds open, however long a loan takes.
         reader.run("MGET", *(f"{{{key}}}other" for key in (A, B, C)))

@@ -42,12 +42,10 @@ extension LoopCore {
     mutating func passesRollCall(_ sequence: UInt64?, of session: SessionIndex, to group: GroupID)
         -> Bool
     {
-        let flowEnd =
-            services.connections[session].isRemote ? incoming.endSequence(of: session) : nil
+        let flowEnd = incoming.endSequence(of: session)
         let input = RollCall.Input(
-            endSequence: flowEnd ?? services.connections[session].replies.next + 1,
-            byteCount: services.connections[session].hasSocket
-                ? services.connections[session].receivedByteCount : nil)
+            endSequence: flowEnd ?? services.connections[session].replies.next,
+            byteCount: flowEnd == nil ? services.connections[session].receivedByteCount : nil)
         return incoming.rollCall.admits(
             sequence, of: session, to: group, received: input, services.connections)
     }

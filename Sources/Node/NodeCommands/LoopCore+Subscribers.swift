@@ -414,7 +414,7 @@ extension LoopCore {
         guard case .session(.exec) = kind else {
             let verdict = spreadSlot(of: request, row)
             return verdict == .one(SpreadRules.homeSlot)
-                || verdict == .crossSlot && services.cluster.spreadRules.isChanging
+                || verdict == .crossSlot && mayBorrowToRead
         }
         return services.connections[index].transaction.destination?.slot == SpreadRules.homeSlot
     }

@@ -33,14 +33,19 @@ extension LoopCore {
             ScatterPlan(bySlot: request, command, rules: rules), row: row, for: index, now: now)
     }
 
+    /// Whether a read of several slots may bypass its keys' owners, so that the home shard must track it.
+    var mayBorrowToRead: Bool {
+        services.cluster.spreadRules.isChanging
+            || services.cluster.metadata.featureVersion < FeatureVersion.shippedCommands
+    }
+
     private mutating func runAsTransaction(
         _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
     ) -> Disposition {
         let command = services.executor.table.rows[row]
         let isWrite = command.kind.isWrite
-        // A tracking client's invalidations must come with the reply to its write. During a move, the home shard tracks its reads.
-        let isTrackedAtHome =
-            subscribers.isTracked(index) && (isWrite || services.cluster.spreadRules.isChanging)
+        // A tracking client's invalidations must come with the reply to its write.
+        let isTrackedAtHome = subscribers.isTracked(index) && (isWrite || mayBorrowToRead)
         var made = MultiKeyCommand.transaction(of: request, command)
         var read: ValidatedRead?
         if !isTrackedAtHome,

@@ -4,6 +4,7 @@ import NodeProtocol
 import Primitives
 import RESP
 import Replication
+import ScatterGather
 import Sessions
 import ShardState
 import Telemetry
@@ -63,7 +64,12 @@ extension LoopCore {
             keyGate.endWait(of: session)
             return .accepted
         case .refuse(let error):
-            if error == .loanTooLarge { meterLargeRequest(request, row, on: shard) }
+            // A plain command then runs slot by slot.
+            if error == .loanTooLarge,
+                !MultiKeyCommand.isWrapped(in: request, row, of: session, services)
+            {
+                meterLargeRequest(request, row, on: shard)
+            }
             disposition = services.refuse(requester, error)
         case .acknowledge: disposition = services.acknowledge(requester)
         }

@@ -2,6 +2,7 @@ import Commands
 import Primitives
 import RESP
 import Replication
+import ScatterGather
 import Sessions
 import ShardState
 import Topology
@@ -50,7 +51,7 @@ struct ShippingGate {
                 of: request, isWrite: services.executor.table.rows[row].kind.isWrite,
                 version: services.connections[session].version, by: machine.spreadRules,
                 services.cluster.metadata.slotTable, home: machine,
-                countsCalls: !services.connections[session].carriesSubrequests),
+                countsCalls: !MultiKeyCommand.isWrapped(in: request, row, of: session, services)),
             through: request, of: session, fingerprint: fingerprint, now: now, services.executor)
         guard let plan else { return .giveWay }
         return plan.parts.isEmpty ? .borrow : .request(plan)

@@ -11,7 +11,7 @@ extension CommandExecutor {
         return parseKept(request.span, into: &frame).map { table.rows[$0].alwaysBlocks } ?? false
     }
 
-    /// Whether the write could add an element for which a pop is blocked. Scripts and the last step of a loan don't name their keys.
+    /// Whether the write could add an element for which a pop is blocked. A script may write keys that it doesn't name.
     package func mayServePop(
         _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID
     ) -> Bool {
@@ -20,7 +20,12 @@ extension CommandExecutor {
         }
         let command = table.rows[row]
         if command.mayRunScript { return true }
-        if let step = command.loanStep { return step == .return || step == .commit }
+        if let step = command.loanStep {
+            guard step == .return || step == .commit else { return false }
+            return machine.ledger.lent.items.contains {
+                machine.hasClientBlocked(on: $0.name.span, in: database)
+            }
+        }
         guard command.kind.isWrite, !command.isOfStreams, !command.coordinates,
             command.needsMemory || !command.handsOut
         else { return false }
