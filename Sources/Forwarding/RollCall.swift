@@ -169,7 +169,3 @@ package struct RollCall: ~Copyable {
         return connections[session].waitingPlace == wait.place
     }
 }
-
-extension FeatureVersion {
-    package static let rollCalls: UInt16 = 17
-}

@@ -193,6 +193,8 @@ package enum FeatureVersion {
     package static let wholeScriptRefusals: UInt16 = 17
     /// As in Redis 8, a claim that gets nothing creates its consumer, and `XDELEX … ACKED` judges a missing ID like any other.
     package static let emptyClaims: UInt16 = 17
+    /// An event loop answers a leader that asks whether its blocked clients are still there.
+    package static let rollCalls: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.
