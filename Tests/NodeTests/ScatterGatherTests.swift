@@ -112,8 +112,11 @@ private func part(_ name: String) -> PartitionRequest {
 @Suite("Scatter-gather, alone") struct ScatterGatherTests {
     private let rig = ScatterRig()
     /// The slot of `b` is lower than that of `a`.
-    private let mget = withRequest("MGET", "{a}1", "b", "{a}2") {
-        ScatterPlan($0, keys: [1, 2, 3], wordCount: 1, .values, isWrite: false)
+    private var mget: ScatterPlan {
+        withRequest("MGET", "{a}1", "b", "{a}2") { request in
+            let row = rig.services.executor.table.find(request) ?? -1
+            return ScatterPlan(bySlot: request, rig.services.executor.table.rows[row], rules: nil)
+        }
     }
     private let race = PartitionStep.awaitOne(of: [part("A"), part("B")]) { position, _, _ in
         .answer(.integer(Int64(position)))

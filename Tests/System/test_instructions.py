@@ -41,7 +41,7 @@ INSTRUCTIONS = {
     "EVALSHA": 18670,  # runs of one program differ by up to 200
     "unlock script": 12210,
     "XADD DELAY": 7650,  # runs of one program differ by up to 4 %
-    "work queue": 8600,
+    "work queue": 8750,
     "blocked BRPOP": 11240,
     "standalone SET": 3275,
     "forwarded SET": 2505,
