@@ -79,8 +79,7 @@ def test_change_of_everything_stays_below_the_ceiling_and_names_what_it_omits():
 
 
 def test_changed_jobs_run_beyond_the_limit():
-    changed = ["deploy", "Tests/System/test_eviction.py", "Tests/System/libraries", "Tests/System/bulk",
-               "Tests/System/failover", "Tests/System/test_splits.py"]
+    changed = ["Tests/System/test_eviction.py", "Tests/System/libraries", "Tests/System/bulk", "Tests/System/test_splits.py"]
     wanted = names(rotation.plan(CATALOG, COSTS, [], changed, 0, 1e9, 1e9).checks)
     plans = [rotation.plan(CATALOG, COSTS, each, changed, 0) for each in SLICES]
     assert all(names(plan.checks) >= wanted for plan in plans)

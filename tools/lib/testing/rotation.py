@@ -13,7 +13,7 @@ SLICE_COUNT = 10
 # For a whole run with its builds, by the table of costs.
 LIMIT_CPU_SECONDS = 3800
 # Changed checks may exceed that limit up to this one. Beyond it, a machine of half the speed would need over 80 minutes.
-CEILING_CPU_SECONDS = 4800
+CEILING_CPU_SECONDS = 4300
 # Without a named base, the change consists of the commits of this period before HEAD's.
 CHANGE_SECONDS = 3 * 3600
 

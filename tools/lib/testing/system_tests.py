@@ -21,6 +21,7 @@ EXTENDED = """
     proxy_libraries inventory valkey_suite scheduled_backups arm64 overload client_memory import_sentinel
     sentinel_clients cluster_clients go_client kubernetes chart scale_out search_libraries runner_commands release workflow
     durability_databases sharded_recipes overlapping_writes lone_write fresh_machine join_sidekiq console_scripts clock_steps
+    large_commands script_memory
 """.split()
 # These run alone. On a busy machine a node's periodic work would count as the cost of its requests, and a stalled node
 # would cause an election.
