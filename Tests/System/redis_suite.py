@@ -40,6 +40,14 @@ CHANGES["lazyfree"] = {
 CHANGES["scripting"] = {
     f"assert {condition}": f'wait_for_condition 600 100 {condition} else {{fail "wrong number of scripts"}}'
     for condition in (f'{{ [string match "*number_of_cached_scripts:{count}*" [r info Memory]] }}' for count in (0, 100))}
+# These write on one connection without waiting until the read on another has blocked.
+CHANGES["type/stream-cgroups"] = {
+    f"{read}\n": f"{read}; wait_for_blocked_clients_count 1\n"
+    for read in ('$rd XREAD BLOCK 0 STREAMS mystream "$"', '$rd XREADGROUP GROUP mygroup Alice BLOCK 0 STREAMS mystream ">"')}
+# The owner of a spread key counts a transaction's write when it executes it, which may be after the reply.
+CHANGES["introspection-2"] = {
+    "assert_match {*calls=1,*} [cmdstat exec]": "assert_match {*calls=1,*} [cmdstat exec]; "
+        'wait_for_condition 600 100 {[cmdstat set] ne "" && [cmdstat expire] ne ""} else {fail "not counted"}'}
 # Redis closes a client as soon as the budget is exceeded, and Martlet once it has stalled for 2 s, so these wait for the eviction.
 # The overrides restore the parameters after each block, which expects a new server.
 CHANGES["client-eviction"] = {
