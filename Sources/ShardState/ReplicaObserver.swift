@@ -23,6 +23,8 @@ struct ReplicaObserver {
     fileprivate var held = HeldNotifications()
     /// The calls of the running request's scripts, while a detour may still undo them.
     fileprivate var heldCalls = ScriptTrace()
+    /// The loan whose prepared writes are running, or 0.
+    fileprivate var committingLoan: UInt64 = 0
     fileprivate var readCount = 0
     fileprivate var lastSlot: SlotID?
 
@@ -153,12 +155,15 @@ extension ReplicatedState {
     }
 
     /// Wakes the clients that are blocked on the keys of a loan, and notifies those that track them.
-    func announce(_ notices: [(key: [UInt8], notice: LoanNotice)]) {
-        if observer.interest.wantsKeys { observer.held.add(loanNotices: notices) }
+    func announce(_ notices: [(key: [UInt8], notice: LoanNotice)], of loan: UInt64) {
+        if observer.interest.wantsKeys { observer.held.add(loanNotices: notices, of: loan) }
         guard isAwaited else { return }
         let database = numberedDatabases[0]
         for (key, _) in notices { database.keyspace.changes.append(.value, of: key.span) }
     }
+
+    /// Attributes the following changes to a loan's `commit`, or to no loan if it is 0.
+    func attributeChanges(to loan: UInt64) { observer.committingLoan = loan }
 
     /// Tells who listens of changes that no client has asked for.
     ///
@@ -344,7 +349,8 @@ extension CommandExecutor {
             }
             guard machine.observer.interest.wantsKeys else { return }
             if let listener {
-                listener.audience.note(keyspace.changes, in: database)
+                listener.audience.note(
+                    keyspace.changes, in: database, by: machine.observer.committingLoan)
             } else {
                 machine.observer.held.add(keyspace.changes)
             }

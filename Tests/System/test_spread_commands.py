@@ -82,10 +82,22 @@ def test_json_documents_are_read_together(client):
 
 def test_a_tracking_client_hears_of_changes_to_the_keys_that_it_has_read(nodes, client):
     client.mset({A: 1, B: 1, C: 1})
-    # It waits until the owners have executed the write.
-    client.dbsize()
     with tracking(nodes) as (reader, _):
         reader.send("MGET", A, B, "home")
         assert next_reply(reader) == b"*3\r\n$1\r\n1\r\n$1\r\n1\r\n_\r\n"
         client.mset({A: 2, C: 2, "home": 2})
         assert invalidated_keys(client, reader) == sorted([A, "home"])
+
+
+@pytest.mark.parametrize("is_own", [False, True], ids=["shipped", "borrowed"])
+def test_a_read_right_after_a_write_is_invalidated_only_by_the_next_write(nodes, client, is_own):
+    with tracking(nodes) as (reader, _), raw(nodes) as other:
+        for turn in range(20):
+            keys = [f"{{{key}}}{turn}" for key in (A, B, C)]
+            for words in (("MULTI",), ("MSET", *(word for key in keys for word in (key, 1))), ("EXEC",)):
+                reply = (reader if is_own else other).run(*words)
+            assert reply == b"*1\r\n+OK\r\n"
+            assert [reader.run("GET", key) for key in keys] == [b"$1\r\n1\r\n"] * 3
+            assert invalidated_keys(client, reader) == []
+            client.mset(dict.fromkeys(keys, 2))
+            assert invalidated_keys(client, reader) == sorted(keys)

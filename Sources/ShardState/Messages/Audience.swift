@@ -39,8 +39,8 @@ package struct Audience {
     private var lastBeatAt = Instant.zero
     /// The last chunks of feeds that have ended, and refusals.
     private var lastWords: [(address: Address, chunk: FeedChunk)] = []
-    /// Keys that the present write has changed.
-    private var changedKeys: [(database: DatabaseID, key: [UInt8])] = []
+    /// Keys that the present write has changed, with the loan that it commits, or 0.
+    private var changedKeys: [(database: DatabaseID, key: [UInt8], loan: UInt64)] = []
     package var hasChangedKeys: Bool { @inline(__always) get { !changedKeys.isEmpty } }
     /// Empty between events; only its capacity is reused.
     private var channelBuffer: [UInt8] = []
@@ -234,6 +234,10 @@ package struct Audience {
                 machine?.confirms(notice, of: name) != true
             {
                 listeners[index].feed.add(.changed, LoanNotice.stale, of: name)
+            } else if record.kind == .track {
+                // Only the read of a spread key at its owner names the rules.
+                listeners[index].track(
+                    name, behind: record.number > 0 ? machine?.ledger.loan(ofLent: name) : nil)
             } else if mustHold(record, of: index, hasLease: hasLease) {
                 listeners[index].held.append((Array(records[first..<offset]), nil))
             } else {
@@ -309,7 +313,6 @@ package struct Audience {
             listeners[index].send(backlog.position)
             listeners[index].sync(record.number, isLeader: isLeader, heldUntil: version)
         case .trackBorrowed: listeners[index].wantsBorrowedKeys = record.detail == 1
-        case .track: listeners[index].trackedKeys.insert(name, ())
         case .untrack: listeners[index].trackedKeys.remove(name)
         default: break
         }
@@ -440,13 +443,16 @@ package struct Audience {
     mutating func announcePosition() { owesPosition = true }
 
     /// Takes note of changes, for ``tellChangedKeys(by:on:)``.
-    package mutating func note(_ changes: KeyChanges, in database: DatabaseID) {
+    package mutating func note(_ changes: KeyChanges, in database: DatabaseID, by loan: UInt64 = 0)
+    {
         guard wantsKeys else { return }
         if changes.haveRemovedAll { tellFlush(of: database) }
         changes.forEach { _, name in
             let key = [UInt8](copying: name)
-            if changedKeys.last?.key != key, !PartitionKey.isOne(name) {
-                changedKeys.append((database, key))
+            if changedKeys.last?.key != key || changedKeys.last?.loan != loan,
+                !PartitionKey.isOne(name)
+            {
+                changedKeys.append((database, key, loan))
             }
         }
     }
@@ -458,9 +464,9 @@ package struct Audience {
         var work = 0
         for index in listeners.indices where listeners[index].wantsKeys {
             let isOwn = listeners[index].address.origin == writer?.address
-            for (database, key) in changedKeys {
+            for (database, key, loan) in changedKeys {
                 // The writer's loop says whether it stays tracked: with `NOLOOP` the writer may have read it since.
-                let place = listeners[index].trackedKeys.index(of: key.span)
+                let place = listeners[index].place(of: key.span, changedBy: loan)
                 if let place, !isOwn { listeners[index].trackedKeys.remove(at: place) }
                 guard
                     place != nil
@@ -479,9 +485,11 @@ package struct Audience {
     }
 
     /// Tells the loops that track a key that its loan has ended.
-    mutating func tell(_ notice: LoanNotice, of key: [UInt8]) {
+    mutating func tell(_ notice: LoanNotice, of key: [UInt8], by loan: UInt64) {
         for index in listeners.indices {
-            guard let place = listeners[index].trackedKeys.index(of: key.span) else { continue }
+            guard let place = listeners[index].place(of: key.span, changedBy: loan) else {
+                continue
+            }
             if notice == .stale { listeners[index].trackedKeys.remove(at: place) }
             listeners[index].feed.add(.changed, notice, of: key.span)
         }

@@ -13,7 +13,8 @@ struct FeedListener {
     var syncedNumber: UInt64 = 0
     /// How many of its clients listen to each.
     var topics = Topics<Int>()
-    var trackedKeys = NameTable<Void>()
+    /// Each with the loan whose end its readers wait for, or 0.
+    var trackedKeys = NameTable<UInt64>()
     var mirror = MirrorProgress()
     /// Subscription changes that have waited for this feed to open, oldest first.
     var waitingChanges: [(number: UInt64, askedAt: Instant)] = []
@@ -26,6 +27,20 @@ struct FeedListener {
 
     var wantsKeys: Bool { !trackedKeys.isEmpty || !topics[.prefix].isEmpty || wantsBorrowedKeys }
     var mayWantEvents: Bool { topics.eventChannelCount > 0 || !topics[.pattern].isEmpty }
+
+    // MARK: Tracked keys
+
+    /// Registers a read. If `loan` has frozen the key, the read follows that loan's changes, which therefore invalidate only earlier reads.
+    mutating func track(_ key: Span<UInt8>, behind loan: UInt64?) {
+        let place = trackedKeys.insert(key, loan ?? 0).index
+        if loan == nil { trackedKeys[valueAt: place] = 0 }
+    }
+
+    /// The position of a key in ``trackedKeys``, if a change by `loan`, or by a request if that is 0, concerns its readers.
+    func place(of key: Span<UInt8>, changedBy loan: UInt64) -> Int? {
+        guard let place = trackedKeys.index(of: key) else { return nil }
+        return loan != 0 && trackedKeys[valueAt: place] == loan ? nil : place
+    }
 
     // MARK: Messages
 

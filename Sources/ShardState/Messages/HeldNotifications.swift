@@ -11,7 +11,7 @@ struct HeldNotifications {
     private var events: [KeyEvents.Event] = []
     private var changes = KeyChanges()
     private var changeCount = 0
-    private var loanNotices: [(key: [UInt8], notice: LoanNotice)] = []
+    private var loanNotices: [(key: [UInt8], notice: LoanNotice, loan: UInt64)] = []
     private var dependencies: [FeedDependency] = []
     private var announcesPosition = false
 
@@ -29,9 +29,9 @@ struct HeldNotifications {
         if changeCount <= Self.limit { changes.append(more) }
     }
 
-    mutating func add(loanNotices more: [(key: [UInt8], notice: LoanNotice)]) {
+    mutating func add(loanNotices more: [(key: [UInt8], notice: LoanNotice)], of loan: UInt64) {
         changeCount += more.count
-        if changeCount <= Self.limit { loanNotices += more }
+        if changeCount <= Self.limit { loanNotices += more.map { ($0.key, $0.notice, loan) } }
     }
 
     mutating func add(_ more: [FeedDependency]) { dependencies += more }
@@ -56,7 +56,7 @@ struct HeldNotifications {
             audience.tellFlush(of: database)
         } else {
             audience.note(changes, in: database)
-            for (key, notice) in loanNotices { audience.tell(notice, of: key) }
+            for (key, notice, loan) in loanNotices { audience.tell(notice, of: key, by: loan) }
         }
     }
 }

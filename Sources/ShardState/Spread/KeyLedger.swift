@@ -86,9 +86,9 @@ package struct KeyLedger {
 
     // MARK: Owners
 
-    func isLent(_ key: Span<UInt8>, for loan: UInt64) -> Bool {
-        lent.index(of: key).map { lent[valueAt: $0] } == loan
-    }
+    func loan(ofLent key: Span<UInt8>) -> UInt64? { lent.index(of: key).map { lent[valueAt: $0] } }
+
+    func isLent(_ key: Span<UInt8>, for loan: UInt64) -> Bool { self.loan(ofLent: key) == loan }
 
     /// Returns `false`, and changes nothing, if the loan is over or another one has a key.
     mutating func lend(_ keys: [[UInt8]], for loan: UInt64) -> Bool {

@@ -99,7 +99,7 @@ struct KeyLoanExecution {
             }
         }
         machine.ledger.arrivals.add(arrivals, last: index, now: context.now)
-        machine.announce(changed)
+        machine.announce(changed, of: loan.id)
     }
 
     private func void() {
@@ -212,7 +212,7 @@ struct KeyLoanExecution {
             }
         }
         machine.ledger.arrivals.add(arrivals, last: index, now: now)
-        machine.announce(closed)
+        machine.announce(closed, of: id ?? 0)
         return stuckSlots.isEmpty
     }
 

@@ -310,6 +310,8 @@ struct PartExecution {
                 database.keyspace.resumeExpiry(of: key.span)
             }
         }
+        machine.attributeChanges(to: loan)
+        defer { machine.attributeChanges(to: 0) }
         while let part = parts.first {
             var inner = context
             (inner.now, inner.present, inner.mayWait) = (part.time, part.time, false)
