@@ -6,8 +6,8 @@ import ShardState
 /// Holds back a write that could serve the blocked pops of other event loops until those have confirmed their clients
 /// (docs/internals/requests.md). It replaces keepalives as the guard of popped elements; they still end all other waits.
 ///
-/// Invariant: when a write is admitted, each event loop with a blocked pop on its shard has answered a round that was sent after the write
-/// had arrived. Exempt are the write's own event loop, whose cancellations travel ahead of it, and one that began to wait after that.
+/// Invariant: when a write is admitted, each event loop with a blocked or unapplied pop on its shard has answered a round that was sent
+/// after the write had arrived. Exempt are the write's own event loop, whose cancellations travel ahead of it, and one that began to wait later.
 package struct RollCall: ~Copyable {
     /// What a session has received so far.
     package struct Input {
@@ -23,12 +23,31 @@ package struct RollCall: ~Copyable {
 
     private typealias Wait = (session: SessionReference, place: WaitingPlace)
 
-    /// One event loop's blocked pops on one shard.
+    /// A pop that is in the log, and may block once it is applied.
+    package struct UnappliedPop {
+        let session: SessionReference
+        package let shard: ShardIndex
+        package let operation: UInt64
+        /// As hashed for the queue of blocked clients.
+        let keys: SmallArray<UInt64>
+
+        package init(
+            of session: SessionReference, on shard: ShardIndex, operation: UInt64,
+            keys: SmallArray<UInt64>
+        ) {
+            (self.session, self.shard, self.operation, self.keys) = (
+                session, shard, operation, keys
+            )
+        }
+    }
+
+    /// One event loop's pops on one shard.
     private struct Origin {
         let address: FlowAddress
         /// Ended ones are removed late.
         var waits: [Wait] = []
         var compactedCount = 0
+        var unapplied: [UnappliedPop] = []
         var isWanted = false
         var asked: UInt64
         var answered: UInt64
@@ -37,7 +56,10 @@ package struct RollCall: ~Copyable {
         /// Takes amortized constant time.
         mutating func isWaiting(_ connections: borrowing Connections) -> Bool {
             while let last = waits.last, !RollCall.lasts(last, connections) { waits.removeLast() }
-            return !waits.isEmpty
+            while let last = unapplied.last, connections.session(last.session) == nil {
+                unapplied.removeLast()
+            }
+            return !waits.isEmpty || !unapplied.isEmpty
         }
     }
 
@@ -53,23 +75,54 @@ package struct RollCall: ~Copyable {
     /// The number of the next round.
     private var round: UInt64 = 1
     package private(set) var hasUnsent = false
+    /// The keys of the unapplied pops, sorted. The shards know those of the blocked ones.
+    private var unappliedKeys: [UInt64] = []
 
     /// Whether no write has to be examined.
     package var isEmpty: Bool { @inline(always) get { origins.isEmpty } }
+
+    package var hasUnapplied: Bool { @inline(always) get { !unappliedKeys.isEmpty } }
+
+    package func awaitedKeys(on machine: StateMachine, in database: DatabaseID) -> AwaitedKeys {
+        AwaitedKeys(on: machine, in: database, unapplied: unappliedKeys)
+    }
+
+    /// A flow's pop has entered the log.
+    package mutating func add(_ pop: UnappliedPop, of address: FlowAddress) {
+        let index = findOrAddOrigin(address)
+        origins[index].unapplied.append(pop)
+        addKeys(of: pop)
+    }
+
+    /// Forgets the pops that have been served or have blocked.
+    package mutating func removeUnapplied(where isApplied: (UnappliedPop) -> Bool) {
+        var hasRemoved = false
+        for index in origins.indices where origins[index].unapplied.first.map(isApplied) == true {
+            origins[index].unapplied.removeAll(where: isApplied)
+            hasRemoved = true
+        }
+        guard hasRemoved || origins.allSatisfy(\.unapplied.isEmpty) else { return }
+        unappliedKeys.removeAll(keepingCapacity: true)
+        for index in origins.indices {
+            for pop in origins[index].unapplied { addKeys(of: pop) }
+        }
+    }
+
+    private mutating func addKeys(of pop: UnappliedPop) {
+        for key in pop.keys {
+            let place = unappliedKeys.partitionPoint(by: { $0 < key })
+            if place == unappliedKeys.count || unappliedKeys[place] != key {
+                unappliedKeys.insert(key, at: place)
+            }
+        }
+    }
 
     /// A flow's pop has blocked.
     package mutating func add(
         _ session: SessionReference, at place: WaitingPlace, of address: FlowAddress,
         _ connections: borrowing Connections
     ) {
-        let known = origins.firstIndex {
-            $0.address.origin == address.origin && $0.address.key.group == address.key.group
-                && $0.address.incarnation == address.incarnation
-        }
-        let index = known ?? origins.count
-        if known == nil {
-            origins.append(Origin(address: address, asked: round - 1, answered: round - 1))
-        }
+        let index = findOrAddOrigin(address)
         if origins[index].waits.count > 2 * origins[index].compactedCount + 16 {
             var kept: [Wait] = []
             for wait in origins[index].waits where Self.lasts(wait, connections) {
@@ -78,6 +131,16 @@ package struct RollCall: ~Copyable {
             (origins[index].waits, origins[index].compactedCount) = (kept, kept.count)
         }
         origins[index].waits.append((session, place))
+    }
+
+    private mutating func findOrAddOrigin(_ address: FlowAddress) -> Int {
+        let known = origins.firstIndex {
+            $0.address.origin == address.origin && $0.address.key.group == address.key.group
+                && $0.address.incarnation == address.incarnation
+        }
+        if let known { return known }
+        origins.append(Origin(address: address, asked: round - 1, answered: round - 1))
+        return origins.count - 1
     }
 
     /// Whether the session's write to the shard may enter the log. If not, the round that it needs is sent at the end of the turn.

@@ -37,6 +37,23 @@ import Testing
         expect(rig.run([["LLEN", "q"]], on: rig.connect(0, .plain)), equals: ":1\r\n")
     }
 
+    @Test(
+        "a pop that is not committed yet is covered too",
+        arguments: [
+            "RPUSH q job", "SET k v; SET l v; RPUSH q job; SET m v", "MULTI; RPUSH q job; EXEC",
+        ])
+    func unappliedPop(program: String) throws {
+        let rig = try ClusterRig(loops: 1)
+        rig.link()
+        rig.delivers = { _, _, _ in false }
+        try require(rig.run([Self.pop], on: rig.connect(1, .plain)) == "")
+        rig.deliversBulk = { from, to in from != 1 && to != 1 }
+        _ = rig.run(Self.commands(program), on: rig.connect(0, .plain))
+        rig.delivers = { _, _, _ in true }
+        rig.advance(milliseconds: 2000)
+        expect(rig.run([["LLEN", "q"]], on: rig.connect(0, .plain)), equals: ":1\r\n")
+    }
+
     @Test("a node that sends keepalives but hears no roll call loses its waits") func deafNode()
         throws
     {

@@ -537,9 +537,7 @@ extension LoopCore {
         guard let shard = replicas.shard(of: slot),
             !mayForward || request.bytes.count < replicas.memory.obtainable,
             replicas.servesAnyKey(shard, now: now),
-            incoming.rollCall.isEmpty
-                || !replicas.shards[shard].ownedMachine.hasClientBlocked(
-                    on: request[1], in: database),
+            incoming.rollCall.isEmpty || !isAwaited(request, row, in: database, on: shard),
             !services.cluster.hasHadRules
                 || keyGate.isClear(
                     request, in: database, of: index, on: shard, replicas, services)
@@ -595,8 +593,7 @@ extension LoopCore {
         let used =
             path == .write
             ? PipelineRuns.write(
-                &ahead, in: bytes, of: index, stopsAtAwaitedKeys: !incoming.rollCall.isEmpty,
-                now: now,
+                &ahead, in: bytes, of: index, rollCall: incoming.rollCall, now: now,
                 &replicas, &forwarding, &keyGate, &services)
             : PipelineRuns.read(
                 &ahead, in: bytes, of: index, now: now, &replicas, &followerReads, &forwarding,

@@ -8,11 +8,25 @@ import ShardState
 
 /// Connects the ``RollCall`` to the requests of this event loop's leaders.
 extension LoopCore {
-    /// A flow's request has blocked. From now on its event loop is asked before a write serves it, if it is a pop.
+    /// A pop has entered the shard's log. If it is a flow's, its event loop is from now on asked before a write can serve it.
+    mutating func enroll(
+        pop request: borrowing Request, _ row: Int, in database: DatabaseID, on shard: ShardIndex,
+        of session: SessionIndex
+    ) {
+        guard case .flow(let address) = services.connections[session].origin,
+            answersRollCalls(address)
+        else { return }
+        let pop = RollCall.UnappliedPop(
+            of: services.connections.reference(to: session), on: shard,
+            operation: replicas.shards[shard].lastOperation,
+            keys: services.executor.awaitedKeys(of: request, row: row, in: database))
+        incoming.rollCall.add(pop, of: address)
+    }
+
+    /// A flow's request has blocked. A pop stays enrolled for as long as it waits.
     mutating func enroll(_ session: SessionIndex, of address: FlowAddress) {
         guard let place = services.connections[session].waitingPlace, !place.isRead,
-            services.cluster.knows(FeatureVersion.rollCalls, address.origin.node),
-            services.settings.fault != .rollCallSkipped
+            answersRollCalls(address)
         else { return }
         if let blocked = replicas.shards[place.shard].machine?.blockedClients[place.number],
             !services.executor.isPop(kept: blocked.request)
@@ -24,6 +38,31 @@ extension LoopCore {
             services.connections)
     }
 
+    private func answersRollCalls(_ address: FlowAddress) -> Bool {
+        services.cluster.knows(FeatureVersion.rollCalls, address.origin.node)
+            && services.settings.fault != .rollCallSkipped
+    }
+
+    /// Must follow the replicas' events, which enroll the pops that have blocked.
+    @inline(never)
+    mutating func forgetAppliedPops() { Self.forgetAppliedPops(in: &incoming.rollCall, replicas) }
+
+    private static func forgetAppliedPops(
+        in rollCall: inout RollCall, _ replicas: borrowing Replicas
+    ) {
+        rollCall.removeUnapplied { $0.operation <= replicas.shards[$0.shard].resolvedOperation }
+    }
+
+    /// Whether a request with one key must leave the fast path, because it writes a key that a pop waits for.
+    @inline(never)
+    func isAwaited(
+        _ request: borrowing Request, _ row: Int, in database: DatabaseID, on shard: ShardIndex
+    ) -> Bool {
+        services.executor.table.rows[row].kind.isWrite
+            && incoming.rollCall.awaitedKeys(on: replicas.shards[shard].ownedMachine, in: database)
+                .contains(request[1])
+    }
+
     /// Whether a write must wait for a roll call. The shard must have its state.
     @inline(never)
     mutating func awaitsRollCall(
@@ -31,8 +70,9 @@ extension LoopCore {
         for requester: Requester
     ) -> Bool {
         let session = requester.session
-        return services.executor.mayServePop(
-            row, request, on: replicas.shards[shard].ownedMachine, in: database)
+        let keys = incoming.rollCall.awaitedKeys(
+            on: replicas.shards[shard].ownedMachine, in: database)
+        return services.executor.mayServePop(row, request, waitingFor: keys)
             && !passesRollCall(
                 requester.sequence ?? services.connections[session].replies.next, of: session,
                 to: replicas.shards[shard].group)

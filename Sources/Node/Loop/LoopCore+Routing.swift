@@ -370,6 +370,9 @@ extension LoopCore {
         {
             services.connections[requester.session].blocking.noteWrite(
                 replicas.shards[shard].lastOperation, to: shard)
+            if services.executor.table.rows[row].alwaysBlocks {
+                enroll(pop: request, row, in: location.database, on: shard, of: requester.session)
+            }
         }
         return disposition
             ?? waitForLeader(replicas.shards[shard].group, for: requester, now: now)

@@ -82,7 +82,7 @@ enum PipelineRuns {
     @inline(never)
     static func write(
         _ ahead: inout RequestsAhead<RequestHints>, in bytes: Span<UInt8>, of index: SessionIndex,
-        stopsAtAwaitedKeys: Bool, now: Moment, _ replicas: inout Replicas,
+        rollCall: borrowing RollCall, now: Moment, _ replicas: inout Replicas,
         _ forwarding: inout Forwarding, _ gate: inout KeyGate, _ services: inout LoopServices
     ) -> Int {
         guard RequestAdmission.allowsRun(index, &services),
@@ -120,9 +120,9 @@ enum PipelineRuns {
             }
             let request = bytes.extracting(used..<used &+ Int(parsed.byteCount))
             guard replicas.hasCertainRoom(shard, for: request.count, services) else { break }
-            if stopsAtAwaitedKeys,
-                replicas.shards[shard].ownedMachine.hasClientBlocked(
-                    on: ahead.request(parsed, in: request)[1], in: database)
+            if !rollCall.isEmpty,
+                rollCall.awaitedKeys(on: replicas.shards[shard].ownedMachine, in: database)
+                    .contains(ahead.request(parsed, in: request)[1])
             {
                 break
             }

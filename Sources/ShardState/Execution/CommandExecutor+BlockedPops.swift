@@ -13,35 +13,24 @@ extension CommandExecutor {
 
     /// Whether the write could add an element for which a pop is blocked. A script may write keys that it doesn't name.
     package func mayServePop(
-        _ row: Int, _ request: borrowing Request, on machine: StateMachine, in database: DatabaseID
+        _ row: Int, _ request: borrowing Request, waitingFor keys: AwaitedKeys
     ) -> Bool {
         if table.isTransaction(row) {
-            return containsQueued(in: request) { mayServePop($0, $1, on: machine, in: database) }
+            return containsQueued(in: request) { mayServePop($0, $1, waitingFor: keys) }
         }
         let command = table.rows[row]
         if command.mayRunScript { return true }
         if let step = command.loanStep {
-            guard step == .return || step == .commit else { return false }
-            return machine.ledger.lent.items.contains {
-                machine.hasClientBlocked(on: $0.name.span, in: database)
-            }
+            return (step == .return || step == .commit) && keys.containsLentKey
         }
         guard command.kind.isWrite, !command.isOfStreams, !command.coordinates,
             command.needsMemory || !command.handsOut
         else { return false }
         // A command such as `LMOVE` only takes from its first key.
         for index in (command.keys.indices(in: request) ?? []).dropFirst(command.handsOut ? 1 : 0)
-        where machine.hasClientBlocked(on: request[index], in: database) {
+        where keys.contains(request[index]) {
             return true
         }
         return false
-    }
-}
-
-extension StateMachine {
-    @inline(never)
-    package func hasClientBlocked(on key: Span<UInt8>, in database: DatabaseID) -> Bool {
-        let hash = BlockedClientQueue.hash(of: key, in: database)
-        return blockedClients.mayWait(for: hash) && !blockedClients.lines(waitingFor: hash).isEmpty
     }
 }

@@ -113,7 +113,7 @@ struct Drills {
             disconnect(worker)
         }
         wait("the node sees the disconnections") { !streams.contains { world.streams.isOpen($0) } }
-        // No roll call covers a request that is still on its way into the log.
+        // No roll call covers a request that is still on its way to the leader.
         if !areBlocked, producerNode != node || world.plan.loopCount > 1 {
             sleep(Self.cancellationWindow)
         }
