@@ -195,6 +195,8 @@ package enum FeatureVersion {
     package static let emptyClaims: UInt16 = 17
     /// An event loop answers a leader that asks whether its blocked clients are still there.
     package static let rollCalls: UInt16 = 17
+    /// A script that adds to a stream with many dead letters counts as a producer in the queue reserve.
+    package static let deadLetterBacklog: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -333,8 +333,8 @@ extension Replicas {
     ) -> PendingOperation {
         if services.executor.table.rows[row].alwaysBlocks {
             services.connections[requester.session].requeueCredit.notePop()
-        } else if memory.own.hasBacklog, services.executor.takesScheduledJobs(row, request) {
-            services.connections[requester.session].requeueCredit.noteScheduledJobs(now: now.boot)
+        } else if memory.own.hasBacklog || mayHaveReserve {
+            noteTakenJobs(request, row, of: requester.session, now: now, &services)
         }
         if !services.executor.table.isTransaction(row) {
             prefetchKey(of: request, at: location, services)

@@ -346,6 +346,46 @@ def test_a_scheduler_may_push_what_it_has_just_taken(nodes, client):
                 wait_until(lambda: str(scheduler.ask("LPUSH", "jobs", "late")).startswith("-OOM"), 3, "the exemption ends")
 
 
+@pytest.mark.parametrize("queue", ["jobs", "short"])
+@pytest.mark.parametrize("add, pop", [(("RPUSH", "later"), "LPOP"), (("ZADD", "later", 1), "ZPOPMIN")], ids=["list", "sorted set"])
+def test_a_popped_job_may_be_pushed_once(nodes, client, add, pop, queue):
+    accepted(client, *add, "due")
+    fill_queue(client)
+    fill(client, session, LIMIT + RESERVE // 2)
+    exceed(client, bookkeeping)
+    assert "due" in accepted(client, pop, "later")
+    assert not accepted(client, pop, "later")
+    accepted(client, "RPUSH", queue, "due")
+    refused(client, "RPUSH", queue, "another")
+
+
+def test_dead_letters_are_a_backlog():
+    add = ("XADD", "mails", "*", "job", JOB)
+
+    def fail_all():
+        entries = accepted(client, "XREADGROUP", "GROUP", "workers", "me", "STREAMS", "mails", ">")[0][1]
+        accepted(client, "XNACK", "mails", "workers", "FAIL", "IDS", len(entries), *(entry[0] for entry in entries))
+        assert client.ask("XLEN", "mails") == 0
+
+    with limited_cluster(1) as nodes:
+        with connect(nodes, 1) as client:
+            client.ok("STREAM.SET", "mails", "KEEP", "UNACKED", "GROUP", "workers", "MAXDELIVER", 1)
+            fill(client, lambda: add, LIMIT)
+            fail_all()
+        # The reserve would otherwise outlast the queue by a minute.
+        nodes.kill(1)
+        nodes.start()
+        nodes.wait_ready()
+        with connect(nodes, 1) as client:
+            exceed(client)
+            refused(client, *add)
+            refused(client, "EVAL", "return redis.call('XADD', KEYS[1], '*', 'job', ARGV[1])", 1, "mails", JOB)
+            check_others_go_on(client)
+            fill(client, session, LIMIT + RESERVE // 2)
+            exceed(client, bookkeeping)
+            assert accepted(client, "STREAM.REDRIVE", "mails", "COUNT", 2) == 2
+
+
 def test_a_quota_has_a_reserve(nodes, client):
     gauge = "martlet_database_memory"
     configure(nodes, "maxmemory", 16 * LIMIT, "maxmemory-databases", f"0:noeviction:{LIMIT}")

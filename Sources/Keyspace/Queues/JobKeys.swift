@@ -43,7 +43,7 @@ extension Span<UInt8> {
         extracting(first: text.utf8.count).equals(text)
     }
 
-    fileprivate func ends(with text: String) -> Bool {
+    func ends(with text: String) -> Bool {
         extracting(last: text.utf8.count).equals(text)
     }
 }

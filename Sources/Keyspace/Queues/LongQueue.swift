@@ -24,10 +24,7 @@ extension Entry {
     var isLongQueue: Bool {
         switch type {
         case .string, .json, .hash, .lock, .rate, .once, .sharding, .index, .set: return false
-        case .stream:
-            return stream.groupCount > 0
-                && (size.elementCount >= LongQueue.leastCount
-                    || stream.entries.totals.payloadByteCount >= LongQueue.leastByteCount)
+        case .stream: return stream.groupCount > 0 && isLongStream
         case .list, .sortedSet:
             let elements = Elements(self)
             let isLong =
@@ -36,17 +33,39 @@ extension Entry {
             return isLong && (type == .list || JobKeys.isSortedQueue(key))
         }
     }
+
+    /// Dead letters have no consumer group, but they are jobs all the same.
+    fileprivate var isLongDeadLetterStream: Bool {
+        type == .stream && Keyspace.isDeadLetterKey(key) && isLongStream
+    }
+
+    private var isLongStream: Bool {
+        size.elementCount >= LongQueue.leastCount
+            || stream.entries.totals.payloadByteCount >= LongQueue.leastByteCount
+    }
 }
 
 extension Keyspace {
-    package func queueSize(of key: Span<UInt8>, now: Int64) -> QueueSize {
+    /// With `countsDeadLetters`, many dead letters are a long queue, and so is the stream that they come from: its next jobs would join them.
+    package func queueSize(of key: Span<UInt8>, countsDeadLetters: Bool = true, now: Int64)
+        -> QueueSize
+    {
         let place = locate(key, now: now)
         guard place.isPresent, let entry = place.entry else {
             return QueueSize(count: 0, isLongQueue: false, isStream: false)
         }
-        return QueueSize(
-            count: entry.size.elementCount, isLongQueue: entry.isLongQueue,
-            isStream: entry.type == .stream)
+        let isStream = entry.type == .stream
+        let isLong =
+            entry.isLongQueue
+            || countsDeadLetters && isStream
+                && (entry.isLongDeadLetterStream || hasManyDeadLetters(key, now: now))
+        return QueueSize(count: entry.size.elementCount, isLongQueue: isLong, isStream: isStream)
+    }
+
+    private func hasManyDeadLetters(_ key: Span<UInt8>, now: Int64) -> Bool {
+        guard let dead = Self.deadLetterKey(of: key) else { return false }
+        let place = locate(dead.span, now: now)
+        return place.isPresent && place.entry?.isLongDeadLetterStream == true
     }
 
     /// Whether a queue has been long since it was last empty, as of the last ``longestQueue()``.
@@ -63,6 +82,8 @@ extension Keyspace {
     /// Called when an entry has entered the keyspace, and at intervals while it grows.
     @inline(never)
     mutating func noteIfLongQueue(_ entry: Entry) {
-        if entry.isLongQueue { knownQueues.note(entry.key, count: entry.size.elementCount) }
+        if entry.isLongQueue || entry.isLongDeadLetterStream {
+            knownQueues.note(entry.key, count: entry.size.elementCount)
+        }
     }
 }

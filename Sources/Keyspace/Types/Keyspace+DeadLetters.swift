@@ -26,12 +26,20 @@ extension Keyspace {
     package static func deadLetterKey(of key: Span<UInt8>) -> [UInt8]? {
         if let name = PartitionKey.deadLetterKey(of: key) { return name }
         let name = [UInt8](copying: key)
-        let end = Array(":dead".utf8)
+        let end = Array(deadLetterSuffix.utf8)
         let tag = SlotID.hashTag(of: key)
         if tag.count < key.count { return tag == 1..<key.count - 1 ? nil : name + end }
         guard !name.isEmpty, !name.contains(UInt8(ascii: "}")) else { return nil }
         return [UInt8(ascii: "{")] + name + [UInt8(ascii: "}")] + end
     }
+
+    /// Whether ``deadLetterKey(of:)`` gives names like this one.
+    static func isDeadLetterKey(_ key: Span<UInt8>) -> Bool {
+        if let origin = PartitionKey.origin(of: key) { return origin.holdsDeadLetters }
+        return key.ends(with: deadLetterSuffix) && SlotID.hashTag(of: key).count < key.count
+    }
+
+    private static var deadLetterSuffix: String { ":dead" }
 
     /// An entry that is to become a dead letter.
     package struct FailedEntry {

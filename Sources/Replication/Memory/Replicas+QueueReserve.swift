@@ -32,7 +32,12 @@ extension Replicas {
         if services.settings.fault == .producersUseReserve {
             return room(for: .worker).map { ($0, .available) }
         }
-        guard claim != .producer else {
+        if claim != .producer, let room = room(for: claim) {
+            return (room, talliesScripts ? .reserve : .available)
+        }
+        // A job that the connection has taken may go to a short queue too.
+        let hasPlainWrite = services.executor.memoryError(row, request) != nil
+        if claim == .producer || claim == .other && talliesScripts && hasPlainWrite {
             guard services.connections[session].requeueCredit.allowsPush(now: now.boot),
                 let room = room(for: .worker)
             else { return nil }
@@ -41,12 +46,24 @@ extension Replicas {
             }
             return (room, .reserve)
         }
-        if let room = room(for: claim) { return (room, talliesScripts ? .reserve : .available) }
         // A script may still prove to be a worker's.
-        guard claim == .other, talliesScripts, services.executor.memoryError(row, request) == nil,
+        guard claim == .other, talliesScripts, !hasPlainWrite,
             services.executor.table.rows[row].mayRunScript
         else { return nil }
         return room(for: .worker).map { ($0, .workersReserve) }
+    }
+
+    /// Gives a connection credit for the jobs that its admitted write takes without blocking.
+    @inline(never)
+    func noteTakenJobs(
+        _ request: borrowing Request, _ row: Int, of session: SessionIndex, now: Moment,
+        _ services: inout LoopServices
+    ) {
+        if services.executor.takesScheduledJobs(row, request) {
+            services.connections[session].requeueCredit.noteScheduledJobs(now: now.boot)
+        } else if services.executor.popsElement(row) {
+            services.connections[session].requeueCredit.notePop()
+        }
     }
 
     private mutating func room(

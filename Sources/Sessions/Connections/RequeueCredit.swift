@@ -13,7 +13,7 @@ package struct RequeueCredit: Sendable {
 
     package init() {}
 
-    /// A blocking pop earns one push.
+    /// A pop earns one push.
     package mutating func notePop() { count = min(count + 1, Self.countLimit) }
 
     /// A scheduler pushes as many jobs as were due, at once.

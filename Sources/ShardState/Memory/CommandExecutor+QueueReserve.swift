@@ -12,11 +12,11 @@ extension CommandExecutor {
         on machine: ReplicatedState, _ context: inout ExecutionContext,
         into reply: inout ReplyWriter
     ) {
-        let (keys, database, now) = (table.rows[row].keys, context.database, context.now)
-        let before = machine.queueSizes(of: request, keys, in: database, now: now)
+        let keys = table.rows[row].keys
+        let before = machine.queueSizes(of: request, keys, context)
         write(row, request, on: machine, &context, into: &reply)
         guard !context.report.isSuspended else { return }
-        let after = machine.queueSizes(of: request, keys, in: database, now: now)
+        let after = machine.queueSizes(of: request, keys, context)
         tally?.record(table.rows[row], before: before, after: after)
     }
 
@@ -45,12 +45,17 @@ extension ReplicatedState {
     /// The sizes of a request's keys.
     @inline(never)
     fileprivate func queueSizes(
-        of request: borrowing Request, _ keys: KeyPositions, in database: DatabaseID, now: Int64
+        of request: borrowing Request, _ keys: KeyPositions, _ context: borrowing ExecutionContext
     ) -> [QueueSize] {
         var sizes: [QueueSize] = []
-        withKeyspace(of: database) { keyspace in
+        let (now, countsDeadLetters) = (
+            context.now, context.featureVersion >= FeatureVersion.deadLetterBacklog
+        )
+        withKeyspace(of: context.database) { keyspace in
             for index in keys.indices(in: request) ?? [] {
-                sizes.append(keyspace.queueSize(of: request[index], now: now))
+                sizes.append(
+                    keyspace.queueSize(
+                        of: request[index], countsDeadLetters: countsDeadLetters, now: now))
             }
         }
         return sizes

@@ -98,12 +98,21 @@ extension CommandExecutor {
         return JobKeys.isSchedule(request[first])
     }
 
-    /// Whether the command moves an element, or sets up a stream's consumer.
+    /// Whether the command takes an element from a list or a sorted set, so that only its reply still has it.
+    @inline(never)
+    package func popsElement(_ row: Int) -> Bool {
+        takesElement(row) && !table.rows[row].needsMemory
+    }
+
+    /// Whether the command moves jobs, or sets up a stream's consumer.
     private func servesWorkers(_ row: Int) -> Bool {
-        table.rows[row].shardedUse == .groupCreate
-            || table.rows[row].shardedUse == .groupCreateConsumer
-            || table.rows[row].handsOut
-                && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
+        [.groupCreate, .groupCreateConsumer, .streamRedrive].contains(table.rows[row].shardedUse)
+            || takesElement(row)
+    }
+
+    private func takesElement(_ row: Int) -> Bool {
+        table.rows[row].handsOut
+            && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
     }
 
     private func removesElements(_ row: Int) -> Bool {
