@@ -1,3 +1,4 @@
+import Keyspace
 import NodeProtocol
 import Primitives
 import Sessions
@@ -91,7 +92,9 @@ package struct RollCall: ~Copyable {
     package mutating func add(_ pop: UnappliedPop, of address: FlowAddress) {
         let index = findOrAddOrigin(address)
         origins[index].unapplied.append(pop)
-        addKeys(of: pop)
+        // The sort takes linear time for the part that is in order.
+        unappliedKeys += pop.keys
+        unappliedKeys.sort()
     }
 
     /// Forgets the pops that have been served or have blocked.
@@ -101,20 +104,15 @@ package struct RollCall: ~Copyable {
             origins[index].unapplied.removeAll(where: isApplied)
             hasRemoved = true
         }
-        guard hasRemoved || origins.allSatisfy(\.unapplied.isEmpty) else { return }
-        unappliedKeys.removeAll(keepingCapacity: true)
-        for index in origins.indices {
-            for pop in origins[index].unapplied { addKeys(of: pop) }
-        }
+        if hasRemoved || origins.allSatisfy(\.unapplied.isEmpty) { collectUnappliedKeys() }
     }
 
-    private mutating func addKeys(of pop: UnappliedPop) {
-        for key in pop.keys {
-            let place = unappliedKeys.partitionPoint(by: { $0 < key })
-            if place == unappliedKeys.count || unappliedKeys[place] != key {
-                unappliedKeys.insert(key, at: place)
-            }
+    private mutating func collectUnappliedKeys() {
+        unappliedKeys.removeAll(keepingCapacity: true)
+        for index in origins.indices {
+            for pop in origins[index].unapplied { unappliedKeys += pop.keys }
         }
+        unappliedKeys.sort()
     }
 
     /// A flow's pop has blocked.

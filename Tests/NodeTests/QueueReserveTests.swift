@@ -132,8 +132,8 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         var credit = RequeueCredit()
         func pushCount(at now: Instant) -> Int {
             (0..<100).count { _ in
-                guard credit.allowsPush(now: now) else { return false }
-                credit.notePush(now: now)
+                guard credit.allowsPush(toLongQueue: true, now: now) else { return false }
+                credit.notePush(toLongQueue: true, now: now)
                 return true
             }
         }

@@ -355,6 +355,8 @@ def test_a_popped_job_may_be_pushed_once(nodes, client, add, pop, queue):
     exceed(client, bookkeeping)
     assert "due" in accepted(client, pop, "later")
     assert not accepted(client, pop, "later")
+    refused(client, *session())
+    accepted(client, "RPUSH", {"jobs": "short", "short": "jobs"}[queue], "record")
     accepted(client, "RPUSH", queue, "due")
     refused(client, "RPUSH", queue, "another")
 
@@ -381,9 +383,14 @@ def test_dead_letters_are_a_backlog():
             refused(client, *add)
             refused(client, "EVAL", "return redis.call('XADD', KEYS[1], '*', 'job', ARGV[1])", 1, "mails", JOB)
             check_others_go_on(client)
+            accepted(client, "XADD", "{mails}:dead", "*", "job", JOB)
+            assert accepted(client, "EVAL", "return redis.call('STREAM.REDRIVE', KEYS[1], 'COUNT', 1)", 1, "mails") == 1
             fill(client, session, LIMIT + RESERVE // 2)
             exceed(client, bookkeeping)
             assert accepted(client, "STREAM.REDRIVE", "mails", "COUNT", 2) == 2
+            accepted(client, "XREADGROUP", "GROUP", "workers", "me", "STREAMS", "mails", ">")
+            accepted(client, *add)
+            refused(client, *add)
 
 
 def test_a_quota_has_a_reserve(nodes, client):

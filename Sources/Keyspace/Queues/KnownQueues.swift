@@ -27,7 +27,7 @@ struct KnownQueues {
     /// Measures all queues, and keeps those that are not empty: their last jobs need the reserve too.
     ///
     /// - Returns: The longest that is still long.
-    mutating func update(by measure: ([UInt8]) -> QueueSize) -> LongQueue? {
+    mutating func update(by measure: ([UInt8]) -> (count: Int, isLong: Bool)) -> LongQueue? {
         var longest: LongQueue?
         for index in queues.indices.reversed() {
             let size = measure(queues[index].key)
@@ -36,7 +36,7 @@ struct KnownQueues {
                 continue
             }
             queues[index] = LongQueue(key: queues[index].key, count: size.count)
-            if size.isLongQueue, size.count > longest?.count ?? 0 { longest = queues[index] }
+            if size.isLong, size.count > longest?.count ?? 0 { longest = queues[index] }
         }
         return longest
     }

@@ -34,9 +34,9 @@ extension Entry {
         }
     }
 
-    /// Dead letters have no consumer group, but they are jobs all the same.
-    fileprivate var isLongDeadLetterStream: Bool {
-        type == .stream && Keyspace.isDeadLetterKey(key) && isLongStream
+    /// Whether it opens the queue reserve. Dead letters have no consumer group, but they are jobs all the same.
+    fileprivate var isBacklog: Bool {
+        isLongQueue || type == .stream && Keyspace.isDeadLetterKey(key) && isLongStream
     }
 
     private var isLongStream: Bool {
@@ -46,7 +46,7 @@ extension Entry {
 }
 
 extension Keyspace {
-    /// With `countsDeadLetters`, many dead letters are a long queue, and so is the stream that they come from: its next jobs would join them.
+    /// With `countsDeadLetters`, a stream with a mebibyte of dead letters is a long queue, because its next jobs may join them.
     package func queueSize(of key: Span<UInt8>, countsDeadLetters: Bool = true, now: Int64)
         -> QueueSize
     {
@@ -56,16 +56,15 @@ extension Keyspace {
         }
         let isStream = entry.type == .stream
         let isLong =
-            entry.isLongQueue
-            || countsDeadLetters && isStream
-                && (entry.isLongDeadLetterStream || hasManyDeadLetters(key, now: now))
+            entry.isLongQueue || countsDeadLetters && isStream && hasManyDeadLetters(key, now: now)
         return QueueSize(count: entry.size.elementCount, isLongQueue: isLong, isStream: isStream)
     }
 
     private func hasManyDeadLetters(_ key: Span<UInt8>, now: Int64) -> Bool {
         guard let dead = Self.deadLetterKey(of: key) else { return false }
         let place = locate(dead.span, now: now)
-        return place.isPresent && place.entry?.isLongDeadLetterStream == true
+        guard place.isPresent, let entry = place.entry, entry.type == .stream else { return false }
+        return entry.stream.entries.totals.payloadByteCount >= LongQueue.leastByteCount
     }
 
     /// Whether a queue has been long since it was last empty, as of the last ``longestQueue()``.
@@ -74,7 +73,10 @@ extension Keyspace {
     /// Forgets the queues that are empty now, and returns the longest of those that are still long.
     package mutating func longestQueue() -> LongQueue? {
         var known = exchange(&knownQueues, with: KnownQueues())
-        let longest = known.update { queueSize(of: $0.span, now: .min) }
+        let longest = known.update { key in
+            let entry = locate(key.span, now: .min).entry
+            return (entry?.size.elementCount ?? 0, entry?.isBacklog == true)
+        }
         knownQueues = known
         return longest
     }
@@ -82,7 +84,7 @@ extension Keyspace {
     /// Called when an entry has entered the keyspace, and at intervals while it grows.
     @inline(never)
     mutating func noteIfLongQueue(_ entry: Entry) {
-        if entry.isLongQueue || entry.isLongDeadLetterStream {
+        if entry.isBacklog {
             knownQueues.note(entry.key, count: entry.size.elementCount)
         }
     }

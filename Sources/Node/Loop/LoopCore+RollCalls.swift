@@ -1,4 +1,5 @@
 import Forwarding
+import Keyspace
 import NodeProtocol
 import Primitives
 import RESP

@@ -275,8 +275,8 @@ package struct LoopCore: ~Copyable {
         if !staleReads.isIdle { staleReads.sendProbes(now: now.boot, replicas, &services) }
         if batcher.hasUnsent { batcher.send(now: now, &services) }
         migrator.endTurn(using: &services)
-        if incoming.rollCall.hasUnapplied { forgetAppliedPops() }
         if incoming.rollCall.hasUnsent { incoming.rollCall.sendRound(using: &services) }
+        if incoming.rollCall.hasUnapplied { forgetAppliedPops() }
         if !forwarding.rollCallAnswers.isEmpty {
             forwarding.rollCallAnswers.endTurn(using: &services)
         }

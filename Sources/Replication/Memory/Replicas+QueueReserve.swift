@@ -36,18 +36,18 @@ extension Replicas {
             return (room, talliesScripts ? .reserve : .available)
         }
         // A job that the connection has taken may go to a short queue too.
-        let hasPlainWrite = services.executor.memoryError(row, request) != nil
-        if claim == .producer || claim == .other && talliesScripts && hasPlainWrite {
-            guard services.connections[session].requeueCredit.allowsPush(now: now.boot),
+        if claim == .producer || claim == .other && talliesScripts && services.executor.mayAddJob(row, request) {
+            let isLong = claim == .producer
+            guard services.connections[session].requeueCredit.allowsPush(toLongQueue: isLong, now: now.boot),
                 let room = room(for: .worker)
             else { return nil }
             if room == .there {
-                services.connections[session].requeueCredit.notePush(now: now.boot)
+                services.connections[session].requeueCredit.notePush(toLongQueue: isLong, now: now.boot)
             }
             return (room, .reserve)
         }
         // A script may still prove to be a worker's.
-        guard claim == .other, talliesScripts, !hasPlainWrite,
+        guard claim == .other, talliesScripts, services.executor.memoryError(row, request) == nil,
             services.executor.table.rows[row].mayRunScript
         else { return nil }
         return room(for: .worker).map { ($0, .workersReserve) }
@@ -61,7 +61,7 @@ extension Replicas {
     ) {
         if services.executor.takesScheduledJobs(row, request) {
             services.connections[session].requeueCredit.noteScheduledJobs(now: now.boot)
-        } else if services.executor.popsElement(row) {
+        } else if services.executor.takesJob(row) {
             services.connections[session].requeueCredit.notePop()
         }
     }

@@ -17,7 +17,9 @@ extension CommandExecutor {
         write(row, request, on: machine, &context, into: &reply)
         guard !context.report.isSuspended else { return }
         let after = machine.queueSizes(of: request, keys, context)
-        tally?.record(table.rows[row], before: before, after: after)
+        let onlyMoves =
+            table.rows[row].shardedUse == .streamRedrive && context.featureVersion >= FeatureVersion.deadLetterBacklog
+        tally?.record(table.rows[row], before: onlyMoves ? after : before, after: after)
     }
 
     /// Rolls back a script that has turned out to have no claim to the reserve.

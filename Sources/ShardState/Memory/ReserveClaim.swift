@@ -98,21 +98,27 @@ extension CommandExecutor {
         return JobKeys.isSchedule(request[first])
     }
 
-    /// Whether the command takes an element from a list or a sorted set, so that only its reply still has it.
+    /// Whether the command gives its client a job from a list, a sorted set or a stream.
     @inline(never)
-    package func popsElement(_ row: Int) -> Bool {
-        takesElement(row) && !table.rows[row].needsMemory
+    package func takesJob(_ row: Int) -> Bool {
+        table.rows[row].handsOut && !table.rows[row].needsMemory && isOfQueues(row)
+    }
+
+    /// Whether the command, or one of the transaction's, adds to a list, a sorted set or a stream.
+    package func mayAddJob(_ row: Int, _ request: borrowing Request) -> Bool {
+        guard table.isTransaction(row) else { return table.rows[row].needsMemory && isOfQueues(row) }
+        return containsQueued(in: request) { mayAddJob($0, $1) }
+    }
+
+    private func isOfQueues(_ row: Int) -> Bool {
+        !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet, .stream])
     }
 
     /// Whether the command moves jobs, or sets up a stream's consumer.
     private func servesWorkers(_ row: Int) -> Bool {
         [.groupCreate, .groupCreateConsumer, .streamRedrive].contains(table.rows[row].shardedUse)
-            || takesElement(row)
-    }
-
-    private func takesElement(_ row: Int) -> Bool {
-        table.rows[row].handsOut
-            && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
+            || table.rows[row].handsOut
+                && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
     }
 
     private func removesElements(_ row: Int) -> Bool {
