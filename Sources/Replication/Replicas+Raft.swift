@@ -91,6 +91,9 @@ extension Replicas {
         logLoader.add(recovered.deferred, of: last)
         shards[last].storedSnapshot = stored
         shards[last].recoveredIndex = raft.lastIndex
+        if recovered.group != .metadata, raft.lastIndex > .zero {
+            formerSlots.noteRestart(now: now.boot)
+        }
         let applied = shards[last].appliedIndex
         shards[last].slotsSince = applied
         shards[last].findSplit(after: applied)
@@ -568,6 +571,11 @@ extension Replicas {
         shards[index].hasNews = true
         waits.shardChanged()
         let group = shards[index].group
+        if !shards[index].isLeader,
+            services.cluster.leaders[group]?.leader == services.settings.nodeID
+        {
+            noteLostSlots(of: index, now: now, using: &services)
+        }
         if !services.cluster.learnLeader(leader?.node, of: group, term: term), leader == nil,
             !goesByHints(of: group, services.cluster)
                 || services.cluster.leaders[group]?.leader == services.settings.nodeID

@@ -27,6 +27,18 @@ extension Replicas {
         return false
     }
 
+    /// Tells all loops that this one no longer leads a shard, unless that has no key which a scan could miss.
+    mutating func noteLostSlots(
+        of shard: ShardIndex, now: Moment, using services: inout LoopServices
+    ) {
+        guard shards[shard].isOfShard, shards[shard].machine?.keyspace.shownKeyCount != 0 else {
+            return
+        }
+        let ranges = services.cluster.metadata.slots(of: shards[shard].group)
+        formerSlots.noteLoss(of: ranges, now: now.boot)
+        services.outbox.postToOtherLoops(.lostSlots(ranges))
+    }
+
     /// Walks through the shards of this loop, until the next shard belongs to another one.
     ///
     /// - Parameters:
@@ -42,7 +54,10 @@ extension Replicas {
         if isStarting(services.cluster) { return .blocked }
         while walk.budget.keyCount > 0, let cursor = walk.cursor {
             if services.isTurnSpent { return .turnSpent }
-            guard let (group, slots) = services.cluster.replicatedRange(from: cursor.slot) else {
+            guard
+                let (group, slots) = services.cluster.nextRange(
+                    from: cursor.slot, formerSlots, now: now.boot)
+            else {
                 walk.cursor = nil
                 break
             }
@@ -56,7 +71,17 @@ extension Replicas {
             }
             switch readability ?? .elsewhere {
             case .later: return .blocked
-            case .elsewhere: walk.cursor = services.cluster.cursor(after: slots)
+            case .elsewhere:
+                if case .scan(_, let start) = walk.purpose, loop == services.settings.loopIndex,
+                    formerSlots.overlaps(slots, isReplicatedHere: shard != nil, now: now.boot)
+                {
+                    if cursor == start, slots.contains(start.slot) { return .atFormerShard }
+                    if !slots.contains(cursor.slot) {
+                        walk.cursor = ScanCursor(slot: slots.lowerBound)
+                    }
+                    return .end
+                }
+                walk.cursor = services.cluster.cursor(after: slots, formerSlots, now: now.boot)
             case .now:
                 // The metadata may not know yet of a split.
                 guard let shard, self.shard(of: slots.upperBound) == shard else { return .blocked }
@@ -73,7 +98,7 @@ extension Replicas {
                         walk.keys = [key]
                     }
                     walk.purpose = .randomKey(generator, drawnFrom: sum)
-                    walk.cursor = services.cluster.cursor(after: slots)
+                    walk.cursor = services.cluster.cursor(after: slots, formerSlots, now: now.boot)
                     continue
                 }
                 let allowed = services.settings.turnWorkByteCount - services.workInTurn
@@ -82,7 +107,8 @@ extension Replicas {
                     from: start, in: slots, budget: &walk.budget, filter: walk.filter,
                     now: shards[shard].readPoint(in: .sharded).stamp, into: &walk.keys)
                 services.executor.workInTurn += allowed - walk.budget.work
-                walk.cursor = next ?? services.cluster.cursor(after: slots)
+                walk.cursor =
+                    next ?? services.cluster.cursor(after: slots, formerSlots, now: now.boot)
             }
         }
         return .end
@@ -148,8 +174,10 @@ extension Replicas {
 }
 
 extension ClusterView {
-    /// The slots that come next, from `slot` on, among those that are replicated on this node.
-    fileprivate func replicatedRange(from slot: SlotID) -> (GroupID, ClosedRange<SlotID>)? {
+    /// The slots that come next, from `slot` on, among those that this node has a replica of, or has led lately.
+    fileprivate func nextRange(from slot: SlotID, _ former: FormerSlots, now: Instant) -> (
+        GroupID, ClosedRange<SlotID>
+    )? {
         var slot = Int(slot.rawValue)
         while slot < SlotID.count {
             guard let group = metadata.shard(of: SlotID(UInt16(slot))),
@@ -160,8 +188,10 @@ extension ClusterView {
                 slot += 1
                 continue
             }
-            if isReplicatedHere(group) {
-                return (group, SlotID(range.lowerBound)...SlotID(range.upperBound))
+            let slots = SlotID(range.lowerBound)...SlotID(range.upperBound)
+            if isReplicatedHere(group) || former.overlaps(slots, isReplicatedHere: false, now: now)
+            {
+                return (group, slots)
             }
             slot = Int(range.upperBound) + 1
         }
@@ -169,9 +199,12 @@ extension ClusterView {
     }
 
     /// Where to go on once `slots` are done.
-    fileprivate func cursor(after slots: ClosedRange<SlotID>) -> ScanCursor? {
+    fileprivate func cursor(after slots: ClosedRange<SlotID>, _ former: FormerSlots, now: Instant)
+        -> ScanCursor?
+    {
         let next = Int(slots.upperBound.rawValue) + 1
-        guard next < SlotID.count, let (_, range) = replicatedRange(from: SlotID(UInt16(next)))
+        guard next < SlotID.count,
+            let (_, range) = nextRange(from: SlotID(UInt16(next)), former, now: now)
         else { return nil }
         return ScanCursor(slot: max(SlotID(UInt16(next)), range.lowerBound))
     }

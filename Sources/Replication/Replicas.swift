@@ -29,6 +29,7 @@ package struct Replicas: ~Copyable {
     var retired = RetiredReplicas()
     /// `WAIT`s of this node's clients.
     var waits = ReplicaWaits()
+    package var formerSlots = FormerSlots()
     var blocked = BlockedClients()
     /// Read index requests and responses, which the event loop handles at the end of the turn.
     package var readIndexMessages: [RaftMessage] = []

@@ -39,6 +39,15 @@ package struct FanOut {
         (self.ticket, self.row, self.retry) = (ticket, row, retry)
     }
 
+    /// For the rest of a command that is counted already.
+    init(uncounted ticket: ReplyTicket, _ services: borrowing LoopServices) {
+        let name = PartitionFlush.listing(at: SlotID(0)).words[0]
+        guard let row = services.executor.table.partitionRow(name.span) else {
+            preconditionFailure("the listing of sharded streams has no row")
+        }
+        self.init(ticket, row: row)
+    }
+
     var client: SessionReference { ticket.session }
 
     /// Whether it has many rounds that only read, and may therefore end with its client.

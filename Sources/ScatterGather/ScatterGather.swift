@@ -145,13 +145,21 @@ package struct ScatterGather: ~Copyable {
         of slots: [ClosedRange<UInt16>], for ticket: ReplyTicket, now: Moment,
         using services: inout LoopServices
     ) -> Effect? {
-        // The client's command is counted already.
-        let name = PartitionFlush.listing(at: SlotID(0)).words[0]
-        guard let row = services.executor.table.partitionRow(name.span) else {
-            preconditionFailure("the listing of sharded streams has no row")
-        }
         let step = PartitionFlush.finish(on: services.cluster.shardSlots, flushed: slots)
-        return take(step, for: FanOut(ticket, row: row), now: now, using: &services)
+        return take(step, for: FanOut(uncounted: ticket, services), now: now, using: &services)
+    }
+
+    /// Sends a cluster client's valid `SCAN` to the leader of its cursor's shard.
+    package mutating func forward(
+        scan bytes: [UInt8], for ticket: ReplyTicket, now: Moment,
+        using services: inout LoopServices
+    ) -> Effect? {
+        var frame = RequestFrame()
+        guard services.executor.parseKept(bytes.span, into: &frame) != nil,
+            let plan = try? ScatterPlan(
+                .scan, Request(bytes: bytes.span, frame: frame), in: .sharded, using: &services)
+        else { preconditionFailure("a SCAN that was kept can't be read") }
+        return scatter(plan, for: FanOut(uncounted: ticket, services), now: now, using: &services)
     }
 
     /// Sends an encoded subrequest behind the client's earlier ones. Its reply is the command's.

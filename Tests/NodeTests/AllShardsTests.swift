@@ -3,6 +3,8 @@ import Node
 import Primitives
 import Testing
 
+@testable import Replication
+
 /// Shard 1 lives on the second of two loops, shard 2 on the first; `{b}` is in shard 1, `{a}` in
 /// shard 2.
 @Suite("Commands that concern all of a node's shards") struct AllShardsTests {
@@ -195,6 +197,44 @@ import Testing
         rig.deliversStatusBetweenLoops = false
         for group: UInt32 in [1, 2] { rig.lead(0, group: group) }
         expect(scan(rig, client, count: 10), equals: (0..<20).map { "key\($0)" }.sorted())
+    }
+
+    @Test(
+        "SCAN covers a shard that has left the node, unless it was empty", arguments: [1, 2],
+        [1, 7, 1000])
+    func scanFormerShard(loops: Int, count: Int) throws {
+        for group: UInt32 in [1, 2] {
+            let rig = try ClusterRig(loops: loops)
+            let keys = (0..<40).map { "key\($0)" }.sorted()
+            for node in [1, 0] {
+                rig.lead(node, group: group)
+                rig.advance(milliseconds: 1500)
+            }
+            rig.link()
+            let client = rig.connect(0)
+            for key in keys { try require(rig.run([["SET", key, "v"]], on: client) == "+OK\r\n") }
+            expect(scan(rig, rig.connect(1), count: count), equals: [])
+            rig.lead(2, group: group)
+            rig.advance(milliseconds: 1500)
+            for loop in 0..<loops {
+                expect(scan(rig, rig.connect(0, loop: loop), count: count), equals: keys)
+            }
+        }
+    }
+
+    @Test("SCAN covers former slots for ten minutes") func formerSlotsEnd() {
+        func at(_ minutes: Int) -> Instant { .zero.advanced(milliseconds: minutes * 60_000) }
+        var former = FormerSlots()
+        func covers(_ slot: UInt16, isReplicatedHere: Bool = false, minute: Int) -> Bool {
+            former.overlaps(
+                SlotID(slot)...SlotID(slot), isReplicatedHere: isReplicatedHere, now: at(minute))
+        }
+        former.noteRestart(now: at(0))
+        for minute in [1, 5] { former.noteLoss(of: [10...19], now: at(minute)) }
+        expect([9, 10, 19, 20].map { covers($0, minute: 5) }, equals: [false, true, true, false])
+        expect([14, 15].map { covers(10, minute: $0) }, equals: [true, false])
+        expect(
+            [9, 10].map { covers(0, isReplicatedHere: true, minute: $0) }, equals: [true, false])
     }
 
     @Test("SCAN sees the connection's own writes and not its later ones", arguments: [1, 2])

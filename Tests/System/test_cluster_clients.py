@@ -138,6 +138,26 @@ def test_redis_py_keeps_a_primary_that_loses_only_the_last_slot(single_shard):
         assert {node.port for node in client.get_primaries()} == {leader, follower}
 
 
+def test_redis_py_scans_every_key_across_a_restart():
+    with harness.cluster(3, (*SETTINGS, "cluster.shards=6", "cluster.balance=false")) as nodes:
+        with redis.RedisCluster("127.0.0.1", nodes.nodes[0]["cluster_port"], decode_responses=True) as client:
+            client.mset_nonatomic(dict.fromkeys(KEYS, 1))
+            assert sorted(client.scan_iter()) == sorted(KEYS)
+        last = leader_first(nodes)[0]
+        own = keys_led_by(last)
+
+        def scan(node):
+            with redis.Redis("127.0.0.1", node["cluster_port"], decode_responses=True) as client:
+                return set(client.scan_iter(count=3))
+
+        seen = set().union(*(scan(node) for node in nodes.nodes if node is not last))
+        assert own and seen.isdisjoint(own)
+        nodes.restart(last["number"])
+        nodes.wait_ready()
+        assert keys_led_by(last) != own
+        assert seen | scan(last) == set(KEYS)
+
+
 @pytest.mark.parametrize("shards", [1, 6])
 def test_redis_py_survives_the_kill_of_its_only_startup_node(shards):
     async def run(victim):

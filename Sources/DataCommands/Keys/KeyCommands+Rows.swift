@@ -118,9 +118,9 @@ extension KeyCommands {
             complexity: "O(1) for a call, O(N) for a whole walk of N keys.", flags: [.readonly],
             tips: "nondeterministic_output request_policy:special",
             differs: """
-                On the standalone port, a cursor is valid on any node. On the cluster port, an \
-                iteration misses keys of shards whose leadership moves off the node before it \
-                completes.
+                On the standalone port, a cursor is valid on any node. On the cluster port, a \
+                node also returns the keys of shards that it has led in the last ten minutes, and \
+                of all its replicas for as long after a restart.
                 """,
             does: .read(.long, .anyKeys, .perReplica(.scan)), body: .session(.scan),
             wholeBody: .read(DatabaseCommands.scan)),

@@ -602,6 +602,8 @@ extension LoopCore {
         case .answer(let number, let result, let failure, let mayBeDone):
             finishPart(number, result, failure: failure, mayBeDone: mayBeDone)
         case .scan(let walk): `continue`(.scan(walk), now: now)
+        case .forwardScan(let walk): forward(walk, now: now)
+        case .lostSlots(let ranges): replicas.formerSlots.noteLoss(of: ranges, now: now.boot)
         case .invalidation(let keys, let target, let tracked):
             if !subscribers.receive(keys, for: target, using: &services) {
                 services.outbox.post(.redirectBroken(tracked), to: loop)

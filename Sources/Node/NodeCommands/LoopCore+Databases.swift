@@ -47,7 +47,8 @@ extension LoopCore {
             case .scan:
                 let scan = try ScanRequest(parsing: request)
                 return walk(
-                    .scan, from: scan.cursor, filter: scan.filter, keyCount: scan.count, for: index,
+                    .scan(request: [UInt8](copying: request.bytes), start: scan.cursor),
+                    from: scan.cursor, filter: scan.filter, keyCount: scan.count, for: index,
                     now: now)
             case .keys:
                 let filter = ScanFilter(pattern: try GlobPattern(argument: request[1]))
@@ -231,6 +232,9 @@ extension LoopCore {
             switch replicas.advance(&walk, part.ticket, now: now, using: &services) {
             case .end: answer(walk, nil)
             case .elsewhere(let loop): services.outbox.post(.scan(walk), to: loop)
+            case .atFormerShard where walk.connection.loop == services.settings.loopIndex:
+                forward(walk, now: now)
+            case .atFormerShard: services.outbox.post(.forwardScan(walk), to: walk.connection.loop)
             case .blocked where isOverdue:
                 services.statistics.refusals += 1
                 answer(walk, leaderlessError)
@@ -242,6 +246,15 @@ extension LoopCore {
                     DeferredPart(kind: .scan(walk), since: part.since, ticket: part.ticket))
             }
         }
+    }
+
+    /// Has the leader of a shard answer a page of `SCAN` for a client of this event loop.
+    mutating func forward(_ walk: ScanWalk, now: Moment) {
+        guard case .scan(let request, _) = walk.purpose else {
+            preconditionFailure("only SCAN covers former shards")
+        }
+        perform(
+            gathers.forward(scan: request, for: walk.ticket, now: now, using: &services), now: now)
     }
 
     private var leaderlessError: CommandError {
@@ -263,11 +276,7 @@ extension LoopCore {
                     bytes: services.connections.takeWritten()), to: walk.connection.loop)
             return
         }
-        let reply = services.connections.beginReply(
-            ReplyTicket(
-                session: SessionReference(
-                    index: SessionIndex(Int(connection.index)), generation: connection.generation),
-                sequence: walk.sequence, version: walk.version))
+        let reply = services.connections.beginReply(walk.ticket)
         walk.write(error, into: &services.connections.writer)
         services.endReply(reply)
     }

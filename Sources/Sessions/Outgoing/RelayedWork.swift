@@ -18,6 +18,10 @@ package enum RelayedWork: Sendable {
     case answer(UInt64, QueryResult, failure: String?, mayBeDone: Bool)
     /// A walk over keys that has come to a shard of the other loop.
     case scan(ScanWalk)
+    /// A page of `SCAN` that its client's loop must fetch from a shard's leader.
+    case forwardScan(ScanWalk)
+    /// The node no longer leads these hash slots, which have keys.
+    case lostSlots([ClosedRange<UInt16>])
     /// What the sending loop has of the node's memory; only while there is a limit.
     case memory(LoopMemory)
     /// Keys that a tracked client of the sending loop must drop, for the client that gets its invalidations; `nil`: all.

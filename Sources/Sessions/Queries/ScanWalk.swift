@@ -2,6 +2,7 @@ import Commands
 import Keyspace
 import Primitives
 import RESP
+import ShardState
 
 /// One page of `SCAN` on its way over the loops of a node: it goes through the slots of the shards that this node
 /// leads, in the order of the slots. Each loop knows of its own shards for certain whether it leads them.
@@ -36,7 +37,8 @@ package struct ScanWalk: Sendable {
 
     /// Which command walks.
     package enum Purpose: Sendable {
-        case scan
+        /// `SCAN`, with the client's request and its cursor.
+        case scan(request: [UInt8], start: ScanCursor)
         /// `KEYS`: there is only one page.
         case keys
         /// `RANDOMKEY`: the key in ``keys`` was drawn from this many.
@@ -48,10 +50,21 @@ package struct ScanWalk: Sendable {
         case end
         /// The next shard belongs to another loop.
         case elsewhere(Int)
+        /// The page begins in a shard that this node has led lately, and another one leads now.
+        case atFormerShard
         /// The next shard can't be read yet.
         case blocked
         /// It goes on in the next turn.
         case turnSpent
+    }
+
+    /// Valid on the loop of ``connection``.
+    package var ticket: ReplyTicket {
+        let id = connection.connection
+        return ReplyTicket(
+            session: SessionReference(
+                index: SessionIndex(Int(id.index)), generation: id.generation),
+            sequence: sequence, version: version)
     }
 
     package func write(_ error: CommandError?, into writer: inout ReplyWriter) {
