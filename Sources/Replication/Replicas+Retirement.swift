@@ -42,6 +42,7 @@ extension Replicas {
         using services: inout LoopServices
     ) {
         let group = shards[index].group
+        if shards[index].isLeader { noteLostSlots(of: index, now: now, using: &services) }
         snapshots.remove(group, into: &snapshotEffects)
         handleSnapshotEffects(using: &services)
         abandonOffload(of: index, using: &services)

@@ -27,7 +27,7 @@ extension Replicas {
         return false
     }
 
-    /// Tells all loops that this one no longer leads a shard, unless that has no key which a scan could miss.
+    /// Tells all loops that this one may no longer lead a shard's slots, unless that has no key which a scan could miss.
     mutating func noteLostSlots(
         of shard: ShardIndex, now: Moment, using services: inout LoopServices
     ) {

@@ -59,6 +59,8 @@ extension Replicas {
         guard let split = EntryPayload.split(by: entry) else {
             preconditionFailure("entry \(entry.index) of group \(shards[index].group) is no split")
         }
+        // Another node may win the child's first election.
+        if shards[index].isLeader { noteLostSlots(of: index, now: now, using: &services) }
         let local = shards[index].local
         let machine = shards[index].ownedMachine
         let isDone = applier(for: index, now: now).divide(

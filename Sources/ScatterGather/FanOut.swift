@@ -40,12 +40,12 @@ package struct FanOut {
     }
 
     /// For the rest of a command that is counted already.
-    init(uncounted ticket: ReplyTicket, _ services: borrowing LoopServices) {
+    init(uncounted ticket: ReplyTicket, retry: Retry? = nil, _ services: borrowing LoopServices) {
         let name = PartitionFlush.listing(at: SlotID(0)).words[0]
         guard let row = services.executor.table.partitionRow(name.span) else {
             preconditionFailure("the listing of sharded streams has no row")
         }
-        self.init(ticket, row: row)
+        self.init(ticket, row: row, retry: retry)
     }
 
     var client: SessionReference { ticket.session }

@@ -159,7 +159,11 @@ package struct ScatterGather: ~Copyable {
             let plan = try? ScatterPlan(
                 .scan, Request(bytes: bytes.span, frame: frame), in: .sharded, using: &services)
         else { preconditionFailure("a SCAN that was kept can't be read") }
-        return scatter(plan, for: FanOut(uncounted: ticket, services), now: now, using: &services)
+        let retry = FanOut.Retry.afterShardSplit(
+            bytes, shardCount: services.cluster.metadata.shards.count)
+        return scatter(
+            plan, for: FanOut(uncounted: ticket, retry: retry, services), now: now, using: &services
+        )
     }
 
     /// Sends an encoded subrequest behind the client's earlier ones. Its reply is the command's.

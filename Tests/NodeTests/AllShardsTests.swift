@@ -222,6 +222,20 @@ import Testing
         }
     }
 
+    @Test("a node's epoch changes when it gains a shard") func epochAfterElection() throws {
+        let rig = try ClusterRig(loops: 1)
+        let client = rig.connect(1)
+        func epoch() -> [Substring] {
+            rig.run([["CLUSTER", "INFO"]], on: client).split(separator: "\r\n").filter {
+                $0.hasPrefix("cluster_my_epoch:")
+            }
+        }
+        let before = epoch()
+        rig.lead(1, group: 1)
+        rig.advance(milliseconds: 1500)
+        expect(epoch() != before)
+    }
+
     @Test("SCAN covers former slots for ten minutes") func formerSlotsEnd() {
         func at(_ minutes: Int) -> Instant { .zero.advanced(milliseconds: minutes * 60_000) }
         var former = FormerSlots()

@@ -166,7 +166,7 @@ def test_redis_py_survives_the_kill_of_its_only_startup_node(shards):
             async with redis.asyncio.RedisCluster("127.0.0.1", victim["cluster_port"]) as other:
                 kill(victim)
                 assert sorted(await asyncio.gather(asyncio.to_thread(client.incr, keys[0]), other.incr(keys[0]))) == [1, 2]
-            assert list(client.scan_iter()) == [keys[0].encode()]
+            assert set(client.scan_iter()) == {keys[0].encode()}
 
     with cluster(shards, "raft.heartbeat=250ms", "raft.election-timeout=1s") as nodes:
         asyncio.run(run(leader_first(nodes)[0]))

@@ -137,14 +137,18 @@ struct TopologyReplies {
         for range in ranges where !leading.contains(range.primary.id) {
             leading.append(range.primary.id)
         }
+        // Valkey GLIDE scans a node again if its epoch has changed. Otherwise it takes the slots that the node has gained for scanned.
+        let epoch = cluster.metadata.shards.keys.reduce(cluster.metadata.epoch) {
+            $0 &+ (cluster.leaders[$1]?.term.rawValue ?? 0)
+        }
         let lines = [
             "cluster_state:\(hasAllLeaders ? "ok" : "fail")", "cluster_slots_assigned:\(served)",
             "cluster_slots_ok:\(okay)", "cluster_slots_pfail:0",
             "cluster_slots_fail:\(served - okay)",
             "cluster_known_nodes:\(endpoints.count)",
             "cluster_size:\(leading.count)",
-            "cluster_current_epoch:\(cluster.metadata.epoch)",
-            "cluster_my_epoch:\(cluster.metadata.epoch)",
+            "cluster_current_epoch:\(epoch)",
+            "cluster_my_epoch:\(epoch)",
             "cluster_stats_messages_sent:0", "cluster_stats_messages_received:0",
             "total_cluster_links_buffer_limit_exceeded:0",
         ]
