@@ -39,7 +39,7 @@ enum ClusterCommands {
                 tips: "nondeterministic_output",
                 differs: """
                     `cluster_state` is `fail` while a shard has no leader. Message counters are 0, \
-                    and epochs are the cluster metadata epoch.
+                    and both epochs rise with each election and each change of the cluster metadata.
                     """,
                 does: .server(.brief), body: .session(.cluster)),
             Command(

@@ -36,13 +36,18 @@ extension Replicas {
             return (room, talliesScripts ? .reserve : .available)
         }
         // A job that the connection has taken may go to a short queue too.
-        if claim == .producer || claim == .other && talliesScripts && services.executor.mayAddJob(row, request) {
+        if claim == .producer
+            || claim == .other && talliesScripts && services.executor.mayAddJob(row, request)
+        {
             let isLong = claim == .producer
-            guard services.connections[session].requeueCredit.allowsPush(toLongQueue: isLong, now: now.boot),
+            guard
+                services.connections[session].requeueCredit.allowsPush(
+                    toLongQueue: isLong, now: now.boot),
                 let room = room(for: .worker)
             else { return nil }
             if room == .there {
-                services.connections[session].requeueCredit.notePush(toLongQueue: isLong, now: now.boot)
+                services.connections[session].requeueCredit.notePush(
+                    toLongQueue: isLong, now: now.boot)
             }
             return (room, .reserve)
         }

@@ -18,7 +18,8 @@ extension CommandExecutor {
         guard !context.report.isSuspended else { return }
         let after = machine.queueSizes(of: request, keys, context)
         let onlyMoves =
-            table.rows[row].shardedUse == .streamRedrive && context.featureVersion >= FeatureVersion.deadLetterBacklog
+            table.rows[row].shardedUse == .streamRedrive
+            && context.featureVersion >= FeatureVersion.deadLetterBacklog
         tally?.record(table.rows[row], before: onlyMoves ? after : before, after: after)
     }
 

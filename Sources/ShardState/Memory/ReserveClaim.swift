@@ -106,7 +106,9 @@ extension CommandExecutor {
 
     /// Whether the command, or one of the transaction's, adds to a list, a sorted set or a stream.
     package func mayAddJob(_ row: Int, _ request: borrowing Request) -> Bool {
-        guard table.isTransaction(row) else { return table.rows[row].needsMemory && isOfQueues(row) }
+        guard table.isTransaction(row) else {
+            return table.rows[row].needsMemory && isOfQueues(row)
+        }
         return containsQueued(in: request) { mayAddJob($0, $1) }
     }
 
