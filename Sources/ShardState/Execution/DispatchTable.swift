@@ -200,6 +200,8 @@ package struct DispatchTable: Sendable {
     /// Where the rows of ``CommandCatalog/partitionRows``, ``StoreRequests``, ``MessageCommands/nodeRows``, ``KeyLoanStep`` and
     /// ``CaptureRequests`` are.
     private var partitionRows = 0..<0
+    /// The same rows by the length of their names. Each step of a request across shards is looked up.
+    private var partitionRowsByLength: [[Int]] = []
     /// The row of the first ``TransactionRequest``; those of all others follow, and no command's.
     private(set) var firstTransactionRow = 0
 
@@ -217,6 +219,10 @@ package struct DispatchTable: Sendable {
             append(row, isOfClients: false)
         }
         partitionRows = firstPartitionRow..<rows.count
+        let lengths = commands.map(\.name.utf8.count)
+        partitionRowsByLength = (0...lengths.reduce(0, max)).map { [partitionRows] length in
+            partitionRows.filter { lengths[$0] == length }
+        }
         firstTransactionRow = rows.count
         for name in TransactionRequest.Name.allCases { append(name, table) }
     }
@@ -400,7 +406,8 @@ package struct DispatchTable: Sendable {
 
     /// The row of the ``CommandCatalog/partitionRows`` or ``StoreRequests`` that `word` names.
     package func partitionRow(_ word: Span<UInt8>) -> Int? {
-        partitionRows.first { word.equalsIgnoringCase(text: commands[$0].name) }
+        guard word.count < partitionRowsByLength.count else { return nil }
+        return partitionRowsByLength[word.count].first { word.equalsIgnoringCase(text: commands[$0].name) }
     }
 
     /// Whether only nodes can ask for it, of a sharded stream's own key or of a partition.
