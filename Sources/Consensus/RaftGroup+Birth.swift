@@ -6,14 +6,14 @@ extension RaftGroup {
     /// The replica has just been made: it has confirmed no lease, and may vote at once.
     ///
     /// - Parameters:
-    ///   - leadersStamp: The clock of the other group, if this node leads that. The replica then stands for election until
-    ///     the others are there.
+    ///   - parent: What this node knows of the other group's clock.
+    ///   - leadsParent: Whether this node leads that group. The replica then stands for election until the others are there.
     ///   - now: The present.
-    package mutating func beginLife(leadersStamp: Int64?, now: Moment) {
+    package mutating func beginLife(parent: ClockReport, leadsParent: Bool, now: Moment) {
         refusalDeadline = now.boot
         promisedUntil = now.boot
-        guard let leadersStamp else { return }
-        clock.observe(stamp: leadersStamp, of: .zero, now: now)
+        if case .running(let stamp) = parent { clock.inherit(stamp: stamp, now: now) }
+        guard leadsParent else { return }
         eagerUntil = now.boot.advanced(milliseconds: 4 * settings.electionMilliseconds)
         electionDeadline = now.boot
     }

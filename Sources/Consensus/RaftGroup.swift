@@ -90,7 +90,7 @@ package struct RaftGroup: Sendable {
     var postponedElectionCount = 0
     /// Whether another follower would make a better leader, by its zone or its round trips. This replica then campaigns late.
     package var defersElections = false
-    /// Until then it asks for the group's first election in each tick; see ``beginLife(leadersStamp:now:)``.
+    /// Until then it asks for the group's first election in each tick; see ``beginLife(parent:leadsParent:now:)``.
     var eagerUntil = Instant.zero
 
     // Candidate.
@@ -264,6 +264,8 @@ package struct RaftGroup: Sendable {
 
     /// What to write to disk so that the shard clock outlives a restart.
     package func persistedClock(now: Moment) -> PersistedClock? { clock.persisted(now: now) }
+
+    package func clockReport(now: Moment) -> ClockReport { clock.report(now: now) }
 
     // MARK: Inputs
 

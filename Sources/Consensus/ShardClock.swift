@@ -93,6 +93,14 @@ package struct ShardClock: Sendable {
         correction = 0
     }
 
+    /// Continues the clock of the shard that this one has split from. The split's own stamp may be old, as after a power failure.
+    package mutating func inherit(stamp: Int64, now: Moment) {
+        let lag = stamp * Self.millisecond - reading(at: now.boot)
+        guard observedTerm == .zero, lag > 0 else { return }
+        observe(stamp: stamp, of: .zero, now: now)
+        delay = lag
+    }
+
     /// What a vote carries.
     package func report(now: Moment) -> ClockReport {
         if isLeading { return .running(estimate: stamp(now: now)) }
@@ -118,7 +126,8 @@ package struct ShardClock: Sendable {
         guard let observation else { return report(now: now) }
         let silence = now.boot.milliseconds(since: observation.instant)
         let stamp = observedTerm < term ? 0 : observation.nanoseconds / Self.millisecond
-        return .rebooted(lastStamp: stamp, wallDifference: Int64(silence))
+        let inherited = observedTerm == .zero ? delay / Self.millisecond : 0
+        return .rebooted(lastStamp: stamp, wallDifference: Int64(silence) + inherited)
     }
 
     /// A report that is not ahead of the leader's clock after a long silence, even if the clocks' rates differ by a tenth.

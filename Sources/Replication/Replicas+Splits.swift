@@ -108,8 +108,10 @@ extension Replicas {
             shards[child].noteApplied(through: first)
         }
         if isNew {
-            let stamp = shards[parent].isLeader ? shards[parent].stamp(now: now) : nil
-            shards[child].raft.beginLife(leadersStamp: stamp, now: now)
+            let (clock, isLeader) = (
+                shards[parent].raft.clockReport(now: now), shards[parent].isLeader
+            )
+            shards[child].raft.beginLife(parent: clock, leadsParent: isLeader, now: now)
         }
         shards[parent].ownedMachine.endSplit(into: shards[child].ownedMachine)
         splits.link(child, toParent: parent)

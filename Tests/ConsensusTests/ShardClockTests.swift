@@ -27,6 +27,20 @@ struct ShardClockTests {
         expect(clock.stamp(now: Self.moment(1010)), equals: Self.wall + 1010)
     }
 
+    @Test("of a child that is born after an outage counts the outage, as candidate and as voter")
+    func inheritedClock() {
+        let now = Self.moment(100, wall: 6000)
+        var newborn = Self.fresh(100)
+        newborn.observe(stamp: Self.wall, of: .zero, now: now)
+        newborn.inherit(stamp: Self.wall + 6000, now: now)
+        let rebooted = ClockReport.rebooted(lastStamp: Self.wall, wallDifference: 6000)
+        for report in [newborn.report(now: now), newborn.report(toLogOf: Term(3), now: now)] {
+            var leader = Self.fresh(100)
+            leader.lead(from: [rebooted, report], floor: Self.wall, now: now)
+            expect(leader.stamp(now: now), equals: Self.wall + 6000)
+        }
+    }
+
     @Test("comes to read what wall time reads, to the fraction of a millisecond")
     func isExact() {
         var clock = Self.fresh()

@@ -37,6 +37,18 @@ extension World {
         return voters.configuration.voters.count >= 3
             && newest?.configuration == voters.configuration
             && metadata.shards.values.allSatisfy { !$0.isMoving && $0.replicas.count >= 3 }
+            && !(plan.kinds.contains(.oldCopy) && lacksReplica)
+    }
+
+    /// Whether the metadata counts on a replica that a running node doesn't have. An old copy may hold its quarantined predecessor.
+    private var lacksReplica: Bool {
+        nodes.contains { node in
+            guard let process = node.process else { return false }
+            let hosted = process.loops.flatMap { $0.core.inspect().map(\.group) }
+            return metadata.shards.values.contains {
+                $0.replica(on: process.nodeID) != nil && !hosted.contains($0.id)
+            }
+        }
     }
 
     func metadataReplica(on node: Int) -> GroupInspection? {

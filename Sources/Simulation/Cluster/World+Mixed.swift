@@ -32,7 +32,10 @@ extension World {
         var bound = deliveryBound
         // A feed may wait that long for another shard's.
         if plan.hasSpreadKeys { bound.resumption += .seconds(5) }
+        bound.shipsCommands = plan.hasSpreadKeys
         tell(mixed) {
+            // Without the checkers, nothing has recorded the clock corrections.
+            guard isJudged else { return }
             for fault in mixed.judge(bound: bound, settledAt: settled) { violate(fault) }
         }
     }

@@ -27,6 +27,8 @@ struct AppendHistory {
         /// `nil` for a deletion.
         var id: Int?
         var events: [String] = []
+        /// Whether it is in a transaction with other keys and without a script.
+        var mayBeShipped = false
     }
 
     struct Read {

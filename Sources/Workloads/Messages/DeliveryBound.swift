@@ -12,6 +12,8 @@ package struct DeliveryBound: Sendable {
     package var driftPartsPerMillion: UInt64 = 0
     /// When nothing was wrong. Leaders may have handed over.
     package var calms: [ClosedRange<UInt64>] = []
+    /// Whether a transaction's write may be executed only once the shard of its key is available again, long after the reply.
+    package var shipsCommands = false
     /// When nodes stood still, oldest first.
     package var pauses: [(node: Int, times: ClosedRange<UInt64>)] = []
 

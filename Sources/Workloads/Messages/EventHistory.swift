@@ -10,6 +10,8 @@ struct EventHistory {
         var sent: UInt64
         /// When it had certainly happened; ``HistoryEntry/openEnd`` if perhaps never.
         var doneBy: UInt64
+        /// For a shipped write, whose owner may lack a leader for long after the reply. Until then a new subscriber may hear of it.
+        var executedBy: UInt64?
     }
 
     /// By key, in the order in which they happened.
@@ -81,7 +83,8 @@ struct EventHistory {
         _ delivery: SubscriberRecord.Delivery, _ event: Event, _ subscriber: SubscriberRecord
     ) -> Bool {
         delivery.text == event.name && delivery.time > event.sent
-            && bound.deadline(after: event.doneBy, on: subscriber.node) >= subscriber.asked
+            && bound.deadline(after: event.executedBy ?? event.doneBy, on: subscriber.node)
+                >= subscriber.asked
     }
 
     private func deadline(_ event: Event, _ subscriber: SubscriberRecord) -> UInt64 {

@@ -64,12 +64,15 @@ struct MixedHistory {
             switch step {
             case .append(let key, let id, let togglesTTL):
                 let events = ["append"] + (togglesTTL ? ["expire", "persist"] : [])
-                self[key].writes.append(.init(call: call, id: id, events: events))
+                self[key].writes.append(
+                    .init(call: call, id: id, events: events, mayBeShipped: request.mayBeShipped))
                 // A script that is refused doesn't undo the rest of its transaction.
                 if !own.isEmpty || request.scripted.isEmpty || request.direct.isEmpty {
                     appends.append((key, id))
                 }
-            case .replace(let key, let id, _): self[key].writes.append(.init(call: call, id: id))
+            case .replace(let key, let id, _):
+                self[key].writes.append(
+                    .init(call: call, id: id, mayBeShipped: request.mayBeShipped))
             case .remove(let key): self[key].writes.append(.init(call: call, id: nil))
             case .read(let key):
                 guard let value = own.first else { break }
@@ -173,7 +176,7 @@ struct MixedHistory {
             if let fault = history.fault(bound: bound) ?? captureFault(of: key) {
                 found.append("\(key) \(fault)")
             }
-            events[key] = knownEvents(of: key, settledAt: settledAt)
+            events[key] = knownEvents(of: key, bound: bound, settledAt: settledAt)
         }
         for appends in atomicAppends {
             let areStored = appends.filter { self[$0.key].mustStay }.map {
@@ -219,7 +222,9 @@ struct MixedHistory {
     }
 
     /// A key's events by its final value, or else by the capture stream; `nil` if neither tells.
-    private func knownEvents(of key: String, settledAt: UInt64) -> [EventHistory.Event]? {
+    private func knownEvents(of key: String, bound: DeliveryBound, settledAt: UInt64)
+        -> [EventHistory.Event]?
+    {
         let history = self[key]
         var all = capturedEvents[key] ?? []
         if history.mustStay {
@@ -232,12 +237,15 @@ struct MixedHistory {
             return nil
         }
         // An event happened after all earlier ones were requested, and before any later one was acknowledged.
-        let calls = all.map { $0.id.flatMap(history.write)?.call }
+        let writes = all.map { $0.id.flatMap(history.write) }
         return all.indices.map { position in
-            EventHistory.Event(
+            let later = writes[position...].compactMap { $0 }
+            let executed = later.filter { !(bound.shipsCommands && $0.mayBeShipped) }
+            return EventHistory.Event(
                 name: all[position].name,
-                sent: calls[...position].compactMap { $0?.sent }.max() ?? 0,
-                doneBy: calls[position...].reduce(settledAt) { min($0, $1?.answered ?? $0) })
+                sent: writes[...position].compactMap { $0?.call.sent }.max() ?? 0,
+                doneBy: later.map(\.call.answered).reduce(settledAt, min),
+                executedBy: executed.map(\.call.answered).reduce(settledAt, min))
         }
     }
 

@@ -58,6 +58,9 @@ struct MixedRequest {
     var steps: [Step] { direct + scripted }
     var isRead: Bool { steps.allSatisfy(\.isRead) }
 
+    /// See ``DeliveryBound/shipsCommands``.
+    var mayBeShipped: Bool { scripted.isEmpty && direct.count > 1 }
+
     var isTransaction: Bool {
         isWrapped || direct.reduce(scripted.isEmpty ? 0 : 1) { $0 + $1.commands.count } > 1
     }
