@@ -34,9 +34,9 @@ extension World {
         if plan.hasSpreadKeys { bound.resumption += .seconds(5) }
         bound.shipsCommands = plan.hasSpreadKeys
         tell(mixed) {
+            let faults = mixed.judge(bound: bound, settledAt: settled)
             // Without the checkers, nothing has recorded the clock corrections.
-            guard isJudged else { return }
-            for fault in mixed.judge(bound: bound, settledAt: settled) { violate(fault) }
+            for fault in faults where isJudged { violate(fault) }
         }
     }
 
