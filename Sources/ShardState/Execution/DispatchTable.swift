@@ -407,7 +407,9 @@ package struct DispatchTable: Sendable {
     /// The row of the ``CommandCatalog/partitionRows`` or ``StoreRequests`` that `word` names.
     package func partitionRow(_ word: Span<UInt8>) -> Int? {
         guard word.count < partitionRowsByLength.count else { return nil }
-        return partitionRowsByLength[word.count].first { word.equalsIgnoringCase(text: commands[$0].name) }
+        return partitionRowsByLength[word.count].first {
+            word.equalsIgnoringCase(text: commands[$0].name)
+        }
     }
 
     /// Whether only nodes can ask for it, of a sharded stream's own key or of a partition.
