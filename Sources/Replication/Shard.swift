@@ -256,6 +256,9 @@ package struct Shard: ~Copyable {
     /// The first invariant that does not hold. Takes time in proportion to the batches in flight.
     var brokenInvariant: String? {
         if (machine == nil) == (offload == nil) { return "the state is either owned or lent" }
+        if raft.lastTerm > raft.term {
+            return "no entry or snapshot is of a later term than its replica"
+        }
         if resolvedOperation > lastOperation { return "only accepted operations are resolved" }
         if proposedByteCount != proposed.reduce(0, { $0 + $1.batch.byteCount }) {
             return "proposedByteCount is the size of the batches in flight"

@@ -172,6 +172,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         let ofSplits: [Self] = [
             .childFromDirectory, .parentSnapshotEarly, .waitersStayWithParent,
             .childHeardLate,
+            // Each child begins with a snapshot of a term that it has not seen.
+            .snapshotTermNotSaved,
         ]
         let ofDrills: [Self] = [
             .promiseWaived, .clockStepIgnored, .leaderClockTrusted,
