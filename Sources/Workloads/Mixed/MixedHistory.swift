@@ -65,14 +65,14 @@ struct MixedHistory {
             case .append(let key, let id, let togglesTTL):
                 let events = ["append"] + (togglesTTL ? ["expire", "persist"] : [])
                 self[key].writes.append(
-                    .init(call: call, id: id, events: events, mayBeShipped: request.mayBeShipped))
+                    .init(call: call, id: id, events: events, mayBeShipped: request.mayShip(key)))
                 // A script that is refused doesn't undo the rest of its transaction.
                 if !own.isEmpty || request.scripted.isEmpty || request.direct.isEmpty {
                     appends.append((key, id))
                 }
             case .replace(let key, let id, _):
                 self[key].writes.append(
-                    .init(call: call, id: id, mayBeShipped: request.mayBeShipped))
+                    .init(call: call, id: id, mayBeShipped: request.mayShip(key)))
             case .remove(let key): self[key].writes.append(.init(call: call, id: nil))
             case .read(let key):
                 guard let value = own.first else { break }

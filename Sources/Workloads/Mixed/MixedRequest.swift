@@ -58,8 +58,12 @@ struct MixedRequest {
     var steps: [Step] { direct + scripted }
     var isRead: Bool { steps.allSatisfy(\.isRead) }
 
-    /// See ``DeliveryBound/shipsCommands``.
-    var mayBeShipped: Bool { scripted.isEmpty && direct.count > 1 }
+    /// Whether the write of `key` may be shipped; see ``DeliveryBound/shipsCommands``. A key that no rule can spread is written
+    /// by the home shard before the reply.
+    func mayShip(_ key: String) -> Bool {
+        scripted.isEmpty && direct.count > 1
+            && MixedWorkload.spreadPrefixes.contains { key.hasPrefix($0) }
+    }
 
     var isTransaction: Bool {
         isWrapped || direct.reduce(scripted.isEmpty ? 0 : 1) { $0 + $1.commands.count } > 1
