@@ -26,6 +26,8 @@ package struct ShardClock: Sendable {
     private var observedTerm = Term.zero
     /// How late that stamp was seen at least, in nanoseconds, judging by the term's earlier ones. A paused process reads old ones.
     private var delay: Int64 = 0
+    /// How far ``inherit(stamp:now:)`` has advanced the clock, in nanoseconds, until a newer stamp is seen or this replica leads.
+    private var inheritedLag: Int64 = 0
     /// The highest stamp from before this boot and the wall time that it was written at.
     private let recovered: PersistedClock?
     /// Where the clock's reading is counted from: it goes on at the rate of boot time, but for
@@ -87,7 +89,7 @@ package struct ShardClock: Sendable {
         } else {
             delay = 0
         }
-        observedTerm = term
+        (observedTerm, inheritedLag) = (term, 0)
         anchor = Observation(nanoseconds: nanoseconds, instant: now.boot)
         observation = anchor
         correction = 0
@@ -98,7 +100,7 @@ package struct ShardClock: Sendable {
         let lag = stamp * Self.millisecond - reading(at: now.boot)
         guard observedTerm == .zero, lag > 0 else { return }
         observe(stamp: stamp, of: .zero, now: now)
-        delay = lag
+        inheritedLag = lag
     }
 
     /// What a vote carries.
@@ -126,7 +128,7 @@ package struct ShardClock: Sendable {
         guard let observation else { return report(now: now) }
         let silence = now.boot.milliseconds(since: observation.instant)
         let stamp = observedTerm < term ? 0 : observation.nanoseconds / Self.millisecond
-        let inherited = observedTerm == .zero ? delay / Self.millisecond : 0
+        let inherited = inheritedLag / Self.millisecond
         return .rebooted(lastStamp: stamp, wallDifference: Int64(silence) + inherited)
     }
 
@@ -162,7 +164,7 @@ package struct ShardClock: Sendable {
             nanoseconds = max(nanoseconds, reading(at: now.boot))
         }
         anchor = Observation(nanoseconds: nanoseconds, instant: now.boot)
-        (isLeading, delay) = (true, 0)
+        (isLeading, delay, inheritedLag) = (true, 0, 0)
         aimAtWallTime(now)
     }
 

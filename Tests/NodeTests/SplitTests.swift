@@ -1,11 +1,12 @@
 import Consensus
 import Expectations
-import Node
 import Primitives
 import Testing
 import Topology
 
+@testable import Node
 @testable import NodeProtocol
+@testable import Replication
 @testable import ShardState
 
 /// Shard 1 has the slots up to 8191, and splits at 4096. `{b}` stays, and `{c}` and the databases 4 to 7 go. There are no control plane
@@ -317,6 +318,28 @@ import Topology
         expect(
             rig.take(subscriber),
             equals: ["one", "two"].map { resp(["smessage", "{c}", $0]) }.joined())
+    }
+
+    @Test("a child that is born late has its parent's clock, not the stamp of the split")
+    func inheritedClock() throws {
+        let rig = try Self.rig()
+        Self.splitUnheard(rig)
+        // No message of the child's leader may set the clock.
+        rig.delivers = { _, to, message in to != 2 || message.group == GroupID(1) }
+        rig.advance(milliseconds: 500)
+        try require(rig.counters(2).splits == 1)
+        let now = rig.now
+        let stamps = try [1, Self.child].map { group in
+            try require(
+                rig.withReplica(on: 2, group: group) { core, shard in
+                    core.replicas.shards[shard].raft.clockReport(now: now)
+                })
+        }
+        guard case .running(let parent) = stamps[0], case .running(let child) = stamps[1] else {
+            return expect(false, "\(stamps)")
+        }
+        // The split's stamp was about 150 ms old.
+        expect(abs(parent - child) < 20, "\(parent), \(child)")
     }
 
     @Test("a subscriber whose node doesn't learn of the split is disconnected")
