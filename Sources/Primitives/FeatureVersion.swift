@@ -187,7 +187,7 @@ package enum FeatureVersion {
     package static let clockCorrections: UInt16 = 17
     /// `STREAM.REDRIVE` stops before `MAXLEN` would remove a job.
     package static let losslessRedrive: UInt16 = 17
-    /// `OWNER` of `XACK` and its relatives, and pending entries that remember a late worker.
+    /// `OWNER` and `DELIVERY` of `XACK` and its relatives, `WITHDELIVERY`, and pending entries that remember a late worker.
     package static let deliveryOwners: UInt16 = 17
     /// A transaction whose script declares a need of memory is refused whole.
     package static let wholeScriptRefusals: UInt16 = 17

@@ -8,6 +8,11 @@ import Testing
     ) -> CommandRunner {
         var runner = CommandRunner()
         runner.featureVersion = featureVersion
+        perform(commands, &runner)
+        return runner
+    }
+
+    private static func perform(_ commands: [String], _ runner: inout CommandRunner) {
         for command in commands {
             if let milliseconds = Int64(command) {
                 runner.pass(milliseconds)
@@ -15,7 +20,6 @@ import Testing
                 expect(runner.run(command).first, differsFrom: "-", "\(command)")
             }
         }
-        return runner
     }
 
     private static let delivery = [
@@ -98,10 +102,90 @@ import Testing
         expect(runner.run("XACK s g 1 OWNER second"), equals: ":1\r\n")
     }
 
+    private static let takeAgain = "XREADGROUP GROUP g slow WITHDELIVERY STREAMS s >"
+    private static let oneEntry = "$3\r\n1-0\r\n*2\r\n$1\r\nn\r\n$1\r\n1\r\n"
+
+    /// The token of the last entry that `command` delivers.
+    private static func token(from command: String, _ runner: inout CommandRunner) throws -> Int {
+        let reply = runner.run(command)
+        try require(reply.contains(oneEntry))
+        return try require(reply.split(separator: "\r\n").last.flatMap { Int($0.dropFirst()) })
+    }
+
+    @Test(
+        "a late thread can't end, return or extend a later delivery to the same consumer",
+        arguments: [
+            (["100", "1"], takeAgain), (["XNACK s g SILENT IDS 1 1", "1"], takeAgain),
+            (["XNACK s g FAIL IDS 1 1 RETRYCOUNT 0", "1"], takeAgain),
+            (["XGROUP DELCONSUMER s g slow", "1"], takeAgain),
+            (["100", "1", "COPY s t", "RENAME t s"], takeAgain),
+            (["10"], "XREADGROUP GROUP g slow CLAIM 5 WITHDELIVERY STREAMS s >"),
+            ([], "XREADGROUP GROUP g slow WITHDELIVERY STREAMS s 0"),
+        ])
+    func formerDelivery(steps: [String], read: String) throws {
+        var runner = Self.runner(after: Array(Self.delivery.dropLast()))
+        let stale = "OWNER slow DELIVERY \(try Self.token(from: Self.takeAgain, &runner))"
+        Self.perform(steps, &runner)
+        let present = "OWNER slow DELIVERY \(try Self.token(from: read, &runner))"
+        for (command, reply) in [
+            ("XACK s g 1", ":0"), ("XACKDEL s g IDS 1 1", "*1\r\n:-1"),
+            ("XNACK s g FATAL IDS 1 1", ":0"), ("XNACK s g SILENT IDS 1 1", ":0"),
+            ("XCLAIM s g slow 0 1 JUSTID", "*0"),
+        ] {
+            expect(runner.run("\(command) \(stale)"), equals: reply + "\r\n", "\(command)")
+        }
+        expect(runner.run("XCLAIM s g slow 0 1 \(present) JUSTID"), equals: "*1\r\n$3\r\n1-0\r\n")
+        expect(runner.run("XACK s g 7 1 \(present)"), equals: ":1\r\n")
+    }
+
+    @Test(
+        "a token survives a late worker's plain XNACK",
+        arguments: [
+            ("XACK s g 1 TOKEN", ":1"), ("XACKDEL s g TOKEN IDS 1 1", "*1\r\n:1"),
+            ("XNACK s g FAIL TOKEN IDS 1 1", ":1"),
+        ])
+    func uncountedDelivery(command: String, reply: String) throws {
+        var runner = Self.runner(after: Self.delivery + ["100", "1"])
+        let option = "OWNER slow DELIVERY \(try Self.token(from: Self.takeAgain, &runner))"
+        expect(runner.run("XNACK s g SILENT IDS 1 1"), equals: ":0\r\n")
+        let words = command.split(separator: " ").map { $0 == "TOKEN" ? option : String($0) }
+        expect(runner.run(words.joined(separator: " ")), equals: reply + "\r\n")
+    }
+
+    @Test("WITHDELIVERY adds the attempt and the token to each kind of entry") func replies() {
+        var runner = Self.runner(after: ["XADD s 1 n 1", "XGROUP CREATE s g 0"])
+        let head = "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n"
+        expect(runner.run(Self.takeAgain), equals: head + "*4\r\n\(Self.oneEntry):1\r\n:1\r\n")
+        runner.pass(10)
+        expect(
+            runner.run("XREADGROUP GROUP g slow WITHDELIVERY CLAIM 5 STREAMS s >"),
+            equals: head + "*6\r\n\(Self.oneEntry):10\r\n:1\r\n:2\r\n:2\r\n")
+        _ = runner.run("XDEL s 1")
+        expect(
+            runner.run("XREADGROUP GROUP g slow WITHDELIVERY STREAMS s 0"),
+            equals: head + "*4\r\n$3\r\n1-0\r\n*-1\r\n:2\r\n:2\r\n")
+    }
+
+    @Test(
+        "a misplaced or malformed token is an error, and changes nothing",
+        arguments: [
+            "XACK s g 1 DELIVERY 1", "XACK s g 1 2 3 DELIVERY 1", "XACK s g 1 OWNER slow DELIVERY",
+            "XACK s g 1 OWNER slow DELIVERY x", "XACKDEL s g IDS 1 1 OWNER slow DELIVERY -1",
+            "XNACK s g FAIL IDS 1 1 DELIVERY 1", "XCLAIM s g second 0 1 OWNER slow DELIVERY x",
+            "XREADGROUP GROUP g slow NOACK WITHDELIVERY STREAMS s 0",
+            "XREAD WITHDELIVERY STREAMS s 0",
+        ])
+    func malformedToken(command: String) {
+        var runner = Self.runner(after: Self.delivery)
+        expect(runner.run(command).hasPrefix("-ERR"))
+        expect(Self.isHeld(by: "slow", &runner))
+    }
+
     @Test("replicas of feature version 16 stay in step") func earlierVersion() {
         var runner = Self.runner(after: Self.delivery + Self.handovers[0], featureVersion: 16)
         expect(
             runner.run("XACK s g 1 OWNER second").hasPrefix("-ERR Invalid stream ID"))
+        expect(runner.run(Self.takeAgain), equals: "-ERR syntax error\r\n")
         expect(runner.run("XCLAIM s g idle 0 9"), equals: "*0\r\n")
         expect(!runner.run("XINFO CONSUMERS s g").contains("$4\r\nname\r\n$4\r\nidle"))
         expect(runner.run("XNACK s g FATAL IDS 1 1"), equals: ":1\r\n")

@@ -152,6 +152,34 @@ import Testing
         expect(pair.run("XPENDING KEY g - + 10 c").sharded.elements?.count, equals: 8)
     }
 
+    @Test("name deliveries, and refuse the token of an earlier one") func deliveries() throws {
+        var pair = try Pair(seed: 4)
+        _ = pair.rig.run(
+            [["STREAM.SET", "sharded", "PARTITIONS", "4", "BY", "user"]], on: pair.clients[0])
+        for _ in 0..<8 { pair.add() }
+        _ = pair.run("XGROUP CREATE KEY g 0")
+        func tokens(_ reply: Reply) -> [Reply] {
+            (reply.elements?.first?.elements?.last?.elements ?? []).compactMap { $0.elements?.last }
+        }
+        var first: [Reply] = []
+        for _ in 0..<8 {
+            first += tokens(pair.run("XREADGROUP GROUP g c WITHDELIVERY STREAMS KEY >").sharded)
+        }
+        expect(first, equals: [Reply](repeating: .integer(1), count: 8))
+        let second = tokens(pair.run("XREADGROUP GROUP g c WITHDELIVERY STREAMS KEY 0").sharded)
+        expect(second, equals: [Reply](repeating: .integer(2), count: 8))
+        for command in [
+            "XCLAIM KEY g c 0 #0 #1 #2 #3 #4 #5 #6 #7 JUSTID", "XACKDEL KEY g IDS 2 #0 #1",
+            "XNACK KEY g FAIL IDS 3 #2 #3 #4", "XACK KEY g #5 #6 #7",
+        ] {
+            for token in 1...2 {
+                let (whole, sharded) = pair.run("\(command) OWNER c DELIVERY \(token)")
+                expect(pair.named(sharded), equals: pair.named(whole), "\(command) \(token)")
+            }
+        }
+        expect(pair.run("XPENDING KEY g - + 10 c").sharded.elements?.count, equals: 0)
+    }
+
     @Test("wake who waits, and end the wait as for any stream") func waiting() throws {
         let pair = try Pair(seed: 2)
         let (rig, client) = (pair.rig, pair.clients[0])

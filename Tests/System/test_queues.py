@@ -181,6 +181,32 @@ class Reader(threading.Thread):
 
 
 @suite.test
+def names_deliveries(nodes):
+    """a late thread's token ends nothing, also in a transaction or script, and a blocked reader gets the next token"""
+    script = "return redis.call('XACK', KEYS[1], 'g', ARGV[1], 'OWNER', 'me', 'DELIVERY', ARGV[2])"
+    with client_of(nodes, 1) as client:
+        client.response_callbacks.pop("XREADGROUP", None)
+
+        def deliver():
+            reply = client.execute_command("XREADGROUP", "GROUP", "g", "me", "BLOCK", 5000, "WITHDELIVERY", "STREAMS", "jobs", ">")
+            (_, _, attempt, token), = reply["jobs"] if isinstance(reply, dict) else reply[0][1]
+            return attempt, token
+
+        client.flushall()
+        client.execute_command("STREAM.SET", "jobs", "GROUP", "g", "ACKWAIT", 60_000)
+        job = client.xadd("jobs", {"n": 1})
+        attempt, stale = deliver()
+        assert client.execute_command("XNACK", "jobs", "g", "SILENT", "IDS", 1, job, "DELAY", 200, "OWNER", "me", "DELIVERY", stale) == 1
+        again, present = deliver()
+        assert attempt == again == 1 and present != stale
+        with client.pipeline() as transaction:
+            transaction.execute_command("XNACK", "jobs", "g", "FATAL", "IDS", 1, job, "OWNER", "me", "DELIVERY", stale)
+            transaction.eval(script, 1, "jobs", job, stale)
+            transaction.eval(script, 1, "jobs", job, present)
+            assert transaction.execute() == [0, 0, 1]
+
+
+@suite.test
 def while_leaders_die(nodes):
     """nothing is lost, nothing is in two hands, each user's jobs are done in order, and readers miss nothing"""
     with client_of(nodes, 1) as client:

@@ -197,14 +197,15 @@ extension PartitionCommand {
                 partitions = partitions.prefix { [first = partitions.first] in $0 == first }
             }
             for partition in partitions { counts[partition] += 1 }
+            let extras = size + (options.namesDeliveries ? ["WITHDELIVERY"] : [])
             let requests = counts.indices.filter { counts[$0] > 0 }.map { partition in
                 let words =
                     [Array("XREADGROUP".utf8), Array("GROUP".utf8), group, consumer]
-                    + (["COUNT", "\(counts[partition])"] + size + ["STREAMS", ""]).map {
+                    + (["COUNT", "\(counts[partition])"] + extras + ["STREAMS", ""]).map {
                         Array($0.utf8)
                     }
                     + [last.text]
-                return stream.request(partition, words, keyIndex: 7 + size.count)
+                return stream.request(partition, words, keyIndex: 7 + extras.count)
             }
             return stream.ask(requests) { replies, _ in
                 if let error = PartitionMerge.error(in: replies, ofWrite: true) {

@@ -74,8 +74,10 @@ package struct ShardedStream: Sendable {
             case .xdel: command.askAbout(2..<request.count, request) { .integer($0.sum) }
             case .xack:
                 command.askAbout(
-                    DeliveryOwner.ofAcknowledgement(request, featureVersion: FeatureVersion.newest)
-                        .ids, request
+                    try DeliveryOwner.ofAcknowledgement(
+                        request, featureVersion: FeatureVersion.newest
+                    )
+                    .ids, request
                 ) {
                     .integer($0.sum)
                 }

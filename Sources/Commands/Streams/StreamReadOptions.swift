@@ -31,12 +31,15 @@ package struct StreamReadOptions {
     package private(set) var claimedIdleTime: Int64?
     /// `NOACK`: entries don't become pending.
     package private(set) var needsNoAcknowledgement = false
+    /// `WITHDELIVERY`: each entry ends with its delivery count and ``PendingEntry/deliveryToken``.
+    package private(set) var namesDeliveries = false
     /// Where the group's name is; the consumer's is behind it.
     package private(set) var groupIndex = 0
     /// Where the keys are; the IDs are behind them, one for each.
     package private(set) var keys = 0..<0
     private let command: Command
-    private let knowsTotals: Bool
+    private let featureVersion: UInt16
+    private var knowsTotals: Bool { featureVersion >= FeatureVersion.batchCommands }
 
     package init(
         parsing request: borrowing Request, _ command: Command,
@@ -44,7 +47,7 @@ package struct StreamReadOptions {
     )
         throws(CommandError)
     {
-        (self.command, knowsTotals) = (command, featureVersion >= FeatureVersion.batchCommands)
+        (self.command, self.featureVersion) = (command, featureVersion)
         var index = 1
         while keys.isEmpty {
             guard index < request.count else { throw .syntax }
@@ -56,6 +59,9 @@ package struct StreamReadOptions {
         guard count <= totalCount || count == .max else {
             throw CommandError("ERR MAXCOUNT must be greater than or equal to COUNT")
         }
+        if namesDeliveries, needsNoAcknowledgement {
+            throw CommandError("ERR WITHDELIVERY can't be used with NOACK")
+        }
         count = min(count, totalCount)
     }
 
@@ -63,7 +69,8 @@ package struct StreamReadOptions {
 
     package var budget: StreamReadBudget {
         StreamReadBudget(
-            count: totalCount, byteCount: totalByteCount, hasClaimFields: claimedIdleTime != nil)
+            count: totalCount, byteCount: totalByteCount,
+            extraIntegerCount: (claimedIdleTime == nil ? 0 : 2) + (namesDeliveries ? 2 : 0))
     }
 
     /// Where the ID of the stream is whose key is at `index`.
@@ -100,6 +107,11 @@ package struct StreamReadOptions {
             totalCount = try request[index + 1].integer(from: 1, else: .notPositive("MAXCOUNT"))
         } else if knowsTotals, word.equalsIgnoringCase("maxsize") {
             totalByteCount = try request[index + 1].integer(from: 1, else: .notPositive("MAXSIZE"))
+        } else if command == .xreadgroup, featureVersion >= FeatureVersion.deliveryOwners,
+            word.equalsIgnoringCase("withdelivery")
+        {
+            namesDeliveries = true
+            return index + 1
         } else {
             throw .syntax
         }

@@ -78,10 +78,11 @@ package struct StreamRemovalOptions {
                 ids = try Self.ids(request, index + 1)
                 index = ids.upperBound
             } else if start == 3,
-                let named = DeliveryOwner(in: request, at: index, featureVersion: featureVersion)
+                let named = try DeliveryOwner.parse(
+                    request, at: index, featureVersion: featureVersion)
             {
                 owner = named
-                index += 2
+                index += named.wordCount
             } else {
                 throw .syntax
             }

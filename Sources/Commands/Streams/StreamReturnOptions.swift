@@ -72,11 +72,11 @@ package struct StreamReturnOptions {
                 }
                 givenReason = request.copy(index + 1)
                 index += 2
-            } else if let named = DeliveryOwner(
-                in: request, at: index, featureVersion: featureVersion)
+            } else if let named = try DeliveryOwner.parse(
+                request, at: index, featureVersion: featureVersion)
             {
                 owner = named
-                index += 2
+                index += named.wordCount
             } else {
                 throw .unrecognizedOption(request[index], of: "XNACK")
             }

@@ -24,7 +24,7 @@ enum PartitionRequests {
             """
             PARTITION-AWAIT <group_consumer: GROUP group consumer> [COUNT count]
             [MAXCOUNT maxcount:integer] [MAXSIZE maxsize:integer] [BLOCK milliseconds]
-            [CLAIM min-idle-time:integer] [NOACK] STREAMS key [key ...] id [id ...]
+            [CLAIM min-idle-time:integer] [NOACK] [WITHDELIVERY] STREAMS key [key ...] id [id ...]
             """, flags: [.readonly, .blocking, .movableKeys], .read(awaitEntries)),
     ]
 

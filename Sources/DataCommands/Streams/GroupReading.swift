@@ -290,6 +290,9 @@ struct GroupReading {
         into reply: inout ReplyWriter
     ) {
         reply.array(claimed.count + ids.count)
+        if options.namesDeliveries {
+            return writeWithDeliveries(options, keyspace[place], into: &reply)
+        }
         for entry in claimed { reply.claimedEntry(entry, of: keyspace[place]) }
         guard let first = ids.first, let last = ids.last else { return }
         if historyStart != nil {
@@ -320,6 +323,44 @@ struct GroupReading {
                 return !reply.isTooLong
             }
         }
+    }
+
+    /// The same for `WITHDELIVERY`, which adds two numbers to whatever an entry has without it.
+    @inline(never)
+    private func writeWithDeliveries(
+        _ options: StreamReadOptions, _ stream: borrowing Stream, into reply: inout ReplyWriter
+    ) {
+        if reply.isDiscarding { return }
+        for entry in claimed { writeDelivery(of: entry.id, claim: entry, stream, into: &reply) }
+        let hasClaimFields = historyStart == nil && options.claimedIdleTime != nil
+        for id in ids {
+            var claim: ClaimedEntry?
+            if hasClaimFields {
+                let count = stream[group: group].pending(id)?.deliveryCount ?? 1
+                claim = ClaimedEntry(id: id, idleTime: 0, deliveryCount: max(count - 1, 0))
+            }
+            writeDelivery(of: id, claim: claim, stream, into: &reply)
+        }
+    }
+
+    private func writeDelivery(
+        of id: StreamID, claim: ClaimedEntry?, _ stream: borrowing Stream,
+        into reply: inout ReplyWriter
+    ) {
+        reply.array(claim == nil ? 4 : 6)
+        reply.id(id)
+        if stream.hasEntry(id) {
+            stream.withEntry(id) { reply.fields(of: $0) }
+        } else {
+            reply.nullArray()
+        }
+        if let claim {
+            reply.integer(claim.idleTime)
+            reply.integer(claim.deliveryCount)
+        }
+        let pending = stream[group: group].pending(id)
+        reply.integer(pending?.deliveryCount ?? 0)
+        reply.integer(pending?.deliveryToken ?? 0)
     }
 }
 

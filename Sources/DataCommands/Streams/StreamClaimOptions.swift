@@ -64,9 +64,11 @@ struct StreamClaimOptions {
             deliveryCount = count < 0 ? nil : Int(count)
         } else if word.equalsIgnoringCase("lastid") {
             lastID = try StreamID(argument: value)
-        } else if let named = DeliveryOwner(in: request, at: index, featureVersion: featureVersion)
+        } else if let named = try DeliveryOwner.parse(
+            request, at: index, featureVersion: featureVersion)
         {
             owner = named
+            return index + named.wordCount
         } else {
             throw .unrecognizedOption(word, of: "XCLAIM")
         }

@@ -51,6 +51,9 @@ extension StreamCommands {
         keyspace, request, context, reply throws(CommandError) in
         let options = try StreamReadOptions(parsing: request, .xreadgroup)
         if options.hasTotals, context.featureVersion < FeatureVersion.batchCommands { return false }
+        if options.namesDeliveries, context.featureVersion < FeatureVersion.deliveryOwners {
+            return false
+        }
         let readings = try groupReadings(request, options, keyspace, &context)
         let consumer = request[options.groupIndex + 1]
         for reading in readings
@@ -120,7 +123,7 @@ extension StreamCommands {
         guard let stream, let group = keyspace[stream].findGroup(request[2]) else {
             return reply.integer(0)
         }
-        let (owner, ids) = DeliveryOwner.ofAcknowledgement(
+        let (owner, ids) = try DeliveryOwner.ofAcknowledgement(
             request, featureVersion: context.featureVersion)
         let first = try StreamID(argument: request[3])
         try request.checkStreamIDs(4..<ids.upperBound)
@@ -139,7 +142,7 @@ extension StreamCommands {
     static let peekXack: PeekBody = { keyspace, request, context, reply throws(CommandError) in
         let stream = try context.locateStream(request[1], in: keyspace)
         if let stream, let group = keyspace[stream].findGroup(request[2]) {
-            let (owner, ids) = DeliveryOwner.ofAcknowledgement(
+            let (owner, ids) = try DeliveryOwner.ofAcknowledgement(
                 request, featureVersion: context.featureVersion)
             try request.checkStreamIDs(ids)
             for index in ids

@@ -161,7 +161,7 @@ extension StreamCommands {
 
     private static let consumerRows: [Command] = [
         Command(
-            "XACK key group id [id ...] [OWNER owner]",
+            "XACK key group id [id ...] [holder: OWNER owner [DELIVERY token:integer]]",
             "Acknowledges entries that consumers of a group have got, and answers how many.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast], keys: "RW update", differs: ownerNote,
@@ -170,7 +170,7 @@ extension StreamCommands {
         Command(
             """
             XACKDEL key group [condition: KEEPREF | DELREF | ACKED] IDS numids:integer id [id ...]
-            [OWNER owner]
+            [holder: OWNER owner [DELIVERY token:integer]]
             """,
             "Acknowledges entries and removes them from the stream.",
             since: "8.2.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
@@ -188,7 +188,7 @@ extension StreamCommands {
             """
             XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms:integer]
             [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]
-            [OWNER owner]
+            [holder: OWNER owner [DELIVERY token:integer]]
             """,
             "Gives a consumer entries that others have not acknowledged.",
             since: "5.0.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
@@ -198,14 +198,15 @@ extension StreamCommands {
         Command(
             """
             XNACK key group <mode: SILENT | FAIL | FATAL> IDS numids:integer id [id ...]
-            [RETRYCOUNT count] [FORCE] [DELAY delay:integer] [REASON reason] [OWNER owner]
+            [RETRYCOUNT count] [FORCE] [DELAY delay:integer] [REASON reason]
+            [holder: OWNER owner [DELIVERY token:integer]]
             """,
             "Gives back entries that a consumer has got, for others to claim at once.",
             since: "8.8.0", group: .stream, complexity: "O(log N) for each ID, N being pending.",
             flags: [.write, .fast], keys: "RW update",
             differs: """
-                `DELAY`, `REASON` and `OWNER` are Martlet extensions. A work queue redelivers the entries \
-                automatically after a delay, and ignores `FORCE`.
+                `DELAY`, `REASON`, `OWNER` and `DELIVERY` are Martlet extensions. A work queue \
+                redelivers the entries automatically after a delay, and ignores `FORCE`.
                 """,
             does: .write(.brief, .namedKeys, .none), sharded: .xnack,
             body: .write(xnack, peek: peekXnack)),
@@ -223,7 +224,8 @@ extension StreamCommands {
             """
             XREADGROUP <group_consumer: GROUP group consumer> [COUNT count]
             [MAXCOUNT maxcount:integer]@8.10.0 [MAXSIZE maxsize:integer]@8.10.0 [BLOCK milliseconds]
-            [CLAIM min-idle-time:integer]@8.4.0 [NOACK] STREAMS key [key ...] id [id ...]
+            [CLAIM min-idle-time:integer]@8.4.0 [NOACK] [WITHDELIVERY]
+            STREAMS key [key ...] id [id ...]
             """,
             "Answers entries that no consumer of a group has got, or again those of one consumer.",
             since: "5.0.0", group: .stream,
@@ -233,7 +235,9 @@ extension StreamCommands {
                 An empty read also creates the consumer and updates its seen time, as in Redis \
                 7.2, but at most once per second. `CLAIM` removes deleted entries from the pending \
                 entries list. If a group or consumer is named `streams`, `GROUP` must be the first \
-                option. `MAXCOUNT` and `MAXSIZE` follow Redis's documentation, as for `XREAD`.
+                option. `MAXCOUNT` and `MAXSIZE` follow Redis's documentation, as for `XREAD`. \
+                `WITHDELIVERY` is a Martlet extension: each entry ends with its attempt number and \
+                the token for `DELIVERY`.
                 """,
             does: .write(.long, .anyKeys, .consumers), sharded: .xreadgroup,
             body: .write(xreadgroup, peek: peekXreadgroup, weigh: weighXreadgroup)),
@@ -325,5 +329,7 @@ extension StreamCommands {
         ])
 }
 
-private let ownerNote =
-    "`OWNER` is a Martlet extension: it limits the command to the entries that this consumer holds."
+private let ownerNote = """
+    `OWNER` is a Martlet extension: it limits the command to the entries \
+    that this consumer holds, and with `DELIVERY` to one delivery of them.
+    """

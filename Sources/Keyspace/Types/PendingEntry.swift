@@ -32,6 +32,21 @@ package struct PendingEntry: Equatable, Sendable {
     var isInRotation: Bool { lane != 0 && !isPassedOver }
     /// Whether it has come back, is due, and waits for its lane's turn.
     var isRetryInRotation: Bool { lane != 0 && !isNew }
+
+    /// Names the present delivery. The delivery count alone would repeat after `XNACK … SILENT` or `RETRYCOUNT`, and
+    /// ``returnCount`` alone after a claim. It has at most 14 digits, which Lua and JavaScript print exactly.
+    package var deliveryToken: Int {
+        returnCount % 100_000_000 * Self.tokensPerReturn + deliveryCount % Self.tokensPerReturn
+    }
+    private static var tokensPerReturn: Int { 1_000_000 }
+
+    /// Whether `token` is the ``deliveryToken`` that the present holder was given.
+    package func isDelivery(named token: Int) -> Bool {
+        let present = deliveryToken
+        guard hasLateWorker else { return token == present }
+        // The late worker's plain `XNACK … SILENT` lowers the count without ending the delivery.
+        return token >= present && token / Self.tokensPerReturn == present / Self.tokensPerReturn
+    }
 }
 
 /// A pending entry as a group keeps it under its ID.

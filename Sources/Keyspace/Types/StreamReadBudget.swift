@@ -13,10 +13,10 @@ package struct StreamReadBudget: Sendable {
     private var isFirst = true
     package let limitsSize: Bool
 
-    /// With `hasClaimFields`, each entry comes with its idle time and delivery count.
-    package init(count: Int = .max, byteCount: Int = .max, hasClaimFields: Bool = false) {
+    /// `extraIntegerCount` numbers follow each entry, such as its idle time and delivery count.
+    package init(count: Int = .max, byteCount: Int = .max, extraIntegerCount: Int = 0) {
         (self.count, self.byteCount, limitsSize) = (count, byteCount - 8, byteCount < .max)
-        extraByteCount = hasClaimFields ? 44 : 0
+        extraByteCount = 22 * extraIntegerCount
     }
 
     package mutating func beginStream(keyByteCount: Int) {
