@@ -15,6 +15,7 @@ extension Forwarding {
         let sequence = services.connections[session].replies.next
         guard !services.outbox.hasLongItems, !services.connections[session].hasNoPendingReplies,
             let flow = clients[session].flow(to: group),
+            !run.isWrite || !owesCredit(flow, of: session, services),
             let number = clients[session].flows[flow].number(
                 run, to: target, sequence: sequence)
         else { return false }

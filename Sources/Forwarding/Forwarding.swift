@@ -115,7 +115,10 @@ package struct Forwarding: ~Copyable {
         services.connections[session].forwardedByteCount += request.bytes.count
         services.statistics.forwards += 1
         let number = clients[session].flows[flow].nextNumber()
-        if isWrite { clients[session].flows[flow].hasWrittenElsewhere = true }
+        if isWrite {
+            clients[session].flows[flow].hasWrittenElsewhere = true
+            if owesCredit(flow, of: session, services) { passCredit(flow, of: session, &services) }
+        }
         let target = clients[session].flows[flow].target
         if number.number == 0 { pin(flow, of: session, services) }
         var tracking: AttemptTracking?
@@ -253,6 +256,9 @@ package struct Forwarding: ~Copyable {
                 take(
                     frame.body.span.extracting(bytes), before: before, after: after, of: key,
                     number, now: now, using: &services)
+            case .credit(let key, let count):
+                guard let session = client(key, services) else { continue }
+                noteTakenJobs(count, from: key.group, by: session, now: now.boot, using: &services)
             case .busy(let group): noteBusy(group, at: node, now: now)
             case .detour(let key, let number):
                 refuse(key, from: number, isDetour: true, now: now, using: &services)

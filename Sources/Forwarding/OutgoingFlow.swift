@@ -12,6 +12,8 @@ struct OutgoingFlow {
     private(set) var next: UInt32 = 0
     /// Whether another loop or node was sent a write.
     var hasWrittenElsewhere = false
+    /// The ``RequeueCredit/takenCount`` that ``target`` knows of.
+    var creditedCount: UInt32 = 0
     /// Since when another node than ``target`` is known to lead.
     var deposedSince: Instant?
     /// Since when the end of a blocked request may have been lost with a link of the leader.
@@ -62,7 +64,7 @@ struct OutgoingFlow {
     }
 
     mutating func begin(to target: ForwardTarget) {
-        self.target = target
+        if self.target != target { (self.target, creditedCount) = (target, 0) }
         attempt += 1
         next = 0
         isOver = false

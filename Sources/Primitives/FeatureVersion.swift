@@ -197,6 +197,10 @@ package enum FeatureVersion {
     package static let rollCalls: UInt16 = 17
     /// A script that adds to a stream with many dead letters counts as a producer in the queue reserve.
     package static let deadLetterBacklog: UInt16 = 17
+    /// A sorted set is a queue by its scores instead of its name. Requeue credit and the room of closed reserves travel between nodes.
+    package static let namelessReserve: UInt16 = 17
+    /// `WATCH` of an absent key fails where its shard can't prove that the key has stayed absent.
+    package static let exactWatches: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

@@ -166,7 +166,8 @@ extension Replicas {
             shareScriptHeadroom(now: now, using: &services)
             let offer = ScriptGrant(
                 index: request.index, memoryLimit: scriptHeadroom.limit(beside: []),
-                freeByteCount: max(memory.obtainable, memory.reserveRoom.forWorkers))
+                freeByteCount: max(
+                    memory.obtainable, memory.queueReserve.isOpen ? memory.reserveRoom.inWhole : 0))
             perform(
                 .send(MemoryNotice(.offer(offer), of: group), to: request.leader), now: now,
                 using: &services)

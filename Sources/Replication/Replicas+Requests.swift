@@ -208,12 +208,12 @@ extension Replicas {
         {
             return waitForMemory(requester, now: now, using: &services)
         }
-        var memoryTerm: ScriptTerms.Memory = terms.isMemoryFull ? .full : .available
+        var memoryTerm = terms.isMemoryFull ? .full : terms.claim?.memory ?? .available
         let byteCount = request.bytes.count + growth + terms.extraByteCount
         if byteCount >= view.certainRoom - memory.awaitedGrowth {
             switch checkMemory(
                 for: request, row, byteCount: byteCount, in: location.database, of: shard,
-                growth: growth, addsEvents: addsEvents, term: memoryTerm,
+                growth: growth, addsEvents: addsEvents, term: memoryTerm, ownersClaim: terms.claim,
                 isDiskFull: view.lacksRoom,
                 mayDryRun: mayDryRun, requester, now: now, using: &services)
             {
@@ -224,6 +224,9 @@ extension Replicas {
         if view.lacksRoom { return refuseForRoom(requester, using: &services) }
         if estimate.countsSubscribers, !prepareToPublish(to: shard, now: now, using: &services) {
             return .wait(.backlog(group))
+        }
+        if let credit = terms.claim?.credit {
+            services.connections[requester.session].requeueCredit.spend(credit, now: now.boot)
         }
         let operation = beginWrite(request, row, at: location, for: requester, now: now, &services)
         if isLong {
@@ -280,7 +283,8 @@ extension Replicas {
     private mutating func checkMemory(
         for request: borrowing Request, _ row: Int, byteCount: Int, in database: DatabaseID,
         of shard: ShardIndex,
-        growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, isDiskFull: Bool, mayDryRun: Bool,
+        growth: Int, addsEvents: Bool, term: ScriptTerms.Memory, ownersClaim: ReserveClaim?,
+        isDiskFull: Bool, mayDryRun: Bool,
         _ requester: Requester, now: Moment, using services: inout LoopServices
     ) -> MemoryVerdict {
         var term = term
@@ -297,12 +301,24 @@ extension Replicas {
             ? Room.there
             : room(
                 for: byteCount, growth: growth, in: database, of: shard, now: now, using: services)
-        if room == .lacking || room == .overQuota, term == .available,
-            let reserve = roomInReserve(
-                for: request, row, byteCount: byteCount, growth: growth, in: database, of: shard,
+        if room == .lacking || room == .overQuota, term != .full {
+            let need = ReserveNeed(byteCount: byteCount, growth: growth, database: database)
+            let cause: CommandError = room == .lacking ? .outOfMemory : .overQuota
+            if services.executor.table.rows[row].loanStep == .room, !request[3].isEmpty {
+                switch reportReserve(on: request[3], need, of: shard, now: now, services) {
+                case .coming?: room = .coming
+                case .there(let reports)?:
+                    let error = ReserveReport.error(cause, with: reports)
+                    return .stopped(services.refuse(requester, error))
+                case nil: break
+                }
+            } else if let reserve = roomInReserve(
+                for: request, row, need, ownersClaim: ownersClaim, of: shard,
                 session: requester.session, now: now, using: &services)
-        {
-            (room, term) = reserve
+            {
+                room = reserve.room
+                if term != .workersReserve, reserve.memory != .available { term = reserve.memory }
+            }
         }
         if room == .coming, !isDiskFull {
             return .stopped(waitForMemory(requester, now: now, using: &services))
@@ -332,9 +348,12 @@ extension Replicas {
         for requester: Requester, now: Moment, _ services: inout LoopServices
     ) -> PendingOperation {
         if services.executor.table.rows[row].alwaysBlocks {
-            services.connections[requester.session].requeueCredit.notePop()
-        } else if memory.own.hasBacklog || mayHaveReserve {
-            noteTakenJobs(request, row, of: requester.session, now: now, &services)
+            // The client's node counts it too.
+            services.connections[requester.session].requeueCredit.noteTaken(1, now: now.boot)
+        } else if services.creditsTakenJobs, services.executor.table.rows[row].isBlocking,
+            services.executor.table.rows[row].takesJobs
+        {
+            services.creditTakenJobs(1, to: requester.session, now: now.boot)
         }
         if !services.executor.table.isTransaction(row) {
             prefetchKey(of: request, at: location, services)

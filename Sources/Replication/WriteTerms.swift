@@ -5,6 +5,8 @@ package struct WriteTerms {
     package var kind = EntryCommandKind.request
     /// Whether an owner of its borrowed keys has no memory left.
     package var isMemoryFull = false
+    /// The claim by which the reserves of full owners admit it. It rests on all keys of the request, wherever they are.
+    package var claim: ReserveClaim?
     /// Whether `min-replicas-to-write` stops the writes of such an owner.
     package var lacksReplicas = false
     /// Whether a loan is open for the write, and would close if the write waited for the ``WorkWindow``.

@@ -10,7 +10,7 @@ extension ReplicatedState {
         body(&numberedDatabases[number].keyspace)
     }
 
-    func storedByteCount(of key: Span<UInt8>, in database: DatabaseID) -> Int {
+    package func storedByteCount(of key: Span<UInt8>, in database: DatabaseID) -> Int {
         guard let number = database.number else { return keyspace.storedByteCount(of: key) }
         return numberedDatabases[number].keyspace.storedByteCount(of: key)
     }

@@ -109,6 +109,7 @@ enum FrameFuzz {
                     place, occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
             case .closed, .reply, .keepalive, .hold, .vote, .rollCall, .present, .busy, .position:
                 return
+            case .credit(let key, let count): ForwardFrame.append(credit: count, key, to: &bytes)
             case .settle(let key, let range):
                 ForwardFrame.append(.settle, body: body.span.extracting(range), key, to: &bytes)
             case .batch(let key, let range):

@@ -41,6 +41,8 @@ package struct ExecutionContext: Sendable {
     package var hasHadRules = false
     /// Set while an owner runs a command of a transaction across shards.
     package var shipping: ShippedRun?
+    /// Of the request's scripts. Only the leader reads and resets it.
+    package var scriptEffects = ScriptEffects()
     package var streamNodeSize = StreamNodeSize.standard
     /// What the entry's writes have made so far beside what their requests bring, in bytes; see
     /// ``willMake(_:)``.
@@ -152,6 +154,16 @@ package struct ExecutionContext: Sendable {
         report.madeByteCount += byteCount
         report.work += byteCount
     }
+}
+
+/// What scripts have done, as far as it tells a scheduler's from others.
+package struct ScriptEffects: OptionSet, Sendable {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    package static var removedElements: Self { Self(rawValue: 1) }
+    package static var stored: Self { Self(rawValue: 2) }
 }
 
 /// The two runs of a shipped command. Neither checks the custody of its keys, which the loan has settled.

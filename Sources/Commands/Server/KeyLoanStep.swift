@@ -4,6 +4,7 @@ import Primitives
 package enum KeyLoanStep: String, CaseIterable, Sendable {
     case begin
     /// Does nothing, but is refused if the shard has no memory for database 0, or too few replicas. For a move, it names a slot of the source.
+    /// Otherwise its payload lists keys, on which a full shard's refusal has a `ReserveReport`.
     case room
     case lend
     case read

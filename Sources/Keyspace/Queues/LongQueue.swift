@@ -1,8 +1,12 @@
+import Primitives
+
 /// A key that holds, or lately held, a backlog of jobs (docs/internals/memory.md).
 package struct LongQueue: Equatable, Sendable {
     /// A queue is long from either size on. Scripts are judged by them, so a change needs a new feature version.
     package static var leastCount: Int { 128 }
     static var leastByteCount: Int { 1 << 20 }
+    /// A sorted set with such scores is ordered by time, in seconds or a finer unit, or by a priority and a counter.
+    static var leastScore: Double { 1e9 }
 
     package let key: [UInt8]
     /// Its elements or entries.
@@ -16,27 +20,46 @@ package struct QueueSize {
     /// Elements, fields or entries; 0 for other types.
     package let count: Int
     package let isLongQueue: Bool
-    package let isStream: Bool
+    /// `nil` if the key is absent.
+    package let type: ValueType?
 }
 
 extension Entry {
-    /// Whether it is a long list, a long stream with a consumer group, or a job library's long sorted set.
-    var isLongQueue: Bool {
+    /// Whether it is a long list, a long stream with a consumer group, or a long sorted set of jobs.
+    fileprivate func isLongQueue(at featureVersion: UInt16) -> Bool {
         switch type {
         case .string, .json, .hash, .lock, .rate, .once, .sharding, .index, .set: return false
         case .stream: return stream.groupCount > 0 && isLongStream
         case .list, .sortedSet:
             let elements = Elements(self)
-            let isLong =
+            guard
                 elements.count >= LongQueue.leastCount
-                || !isCompact && elements.byteCount >= LongQueue.leastByteCount
-            return isLong && (type == .list || JobKeys.isSortedQueue(key))
+                    || !isCompact && elements.byteCount >= LongQueue.leastByteCount
+            else { return false }
+            guard type == .sortedSet else { return true }
+            guard featureVersion >= FeatureVersion.namelessReserve else {
+                return Self.wasSortedQueue(key)
+            }
+            var highest = 0.0
+            elements.forEach(at: elements.positions.suffix(1)) { _, score in
+                highest = score
+                return false
+            }
+            return highest >= LongQueue.leastScore
         }
+    }
+
+    /// The rule by which the scripts in logs of feature version 16 were judged.
+    private static func wasSortedQueue(_ key: Span<UInt8>) -> Bool {
+        ["schedule", "retry", "arq:queue"].contains { key.equals($0) }
+            || ["huey.schedule.", "rq:scheduled:"].contains { key.starts(with: $0) }
+            || [":delayed", ":prioritized"].contains { key.ends(with: $0) }
     }
 
     /// Whether it opens the queue reserve. Dead letters have no consumer group, but they are jobs all the same.
     fileprivate var isBacklog: Bool {
-        isLongQueue || type == .stream && Keyspace.isDeadLetterKey(key) && isLongStream
+        isLongQueue(at: FeatureVersion.newest)
+            || type == .stream && Keyspace.isDeadLetterKey(key) && isLongStream
     }
 
     private var isLongStream: Bool {
@@ -46,18 +69,19 @@ extension Entry {
 }
 
 extension Keyspace {
-    /// With `countsDeadLetters`, a stream with a mebibyte of dead letters is a long queue, because its next jobs may join them.
-    package func queueSize(of key: Span<UInt8>, countsDeadLetters: Bool = true, now: Int64)
-        -> QueueSize
-    {
+    /// A stream with a mebibyte of dead letters is a long queue too, because its next jobs may join them.
+    package func queueSize(
+        of key: Span<UInt8>, featureVersion: UInt16 = FeatureVersion.newest, now: Int64
+    ) -> QueueSize {
         let place = locate(key, now: now)
         guard place.isPresent, let entry = place.entry else {
-            return QueueSize(count: 0, isLongQueue: false, isStream: false)
+            return QueueSize(count: 0, isLongQueue: false, type: nil)
         }
-        let isStream = entry.type == .stream
         let isLong =
-            entry.isLongQueue || countsDeadLetters && isStream && hasManyDeadLetters(key, now: now)
-        return QueueSize(count: entry.size.elementCount, isLongQueue: isLong, isStream: isStream)
+            entry.isLongQueue(at: featureVersion)
+            || featureVersion >= FeatureVersion.deadLetterBacklog && entry.type == .stream
+                && hasManyDeadLetters(key, now: now)
+        return QueueSize(count: entry.size.elementCount, isLongQueue: isLong, type: entry.type)
     }
 
     private func hasManyDeadLetters(_ key: Span<UInt8>, now: Int64) -> Bool {
@@ -87,5 +111,17 @@ extension Keyspace {
         if entry.isBacklog {
             knownQueues.note(entry.key, count: entry.size.elementCount)
         }
+    }
+}
+
+extension Span<UInt8> {
+    fileprivate func equals(_ text: String) -> Bool { order(to: text.utf8.span) == 0 }
+
+    fileprivate func starts(with text: String) -> Bool {
+        extracting(first: text.utf8.count).equals(text)
+    }
+
+    func ends(with text: String) -> Bool {
+        extracting(last: text.utf8.count).equals(text)
     }
 }

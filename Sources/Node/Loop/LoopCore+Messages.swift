@@ -90,6 +90,10 @@ extension LoopCore {
             case .part(let key, let range):
                 let part = frame.body.span.extracting(range)
                 incoming.receive(part: part, of: key, from: origin, now: now, using: &services)
+            case .credit(let key, let count):
+                let session = incoming.session(
+                    key, attempt: 0, of: origin, now: now, using: &services)
+                services.connections[session].requeueCredit.noteTaken(count, now: now.boot)
             case .closed(let connection): incoming.close(connection, of: origin, using: &services)
             case .unblock(let key, let ending):
                 guard let ending = WaitEnding(rawValue: ending) else { continue }

@@ -429,7 +429,7 @@ extension LoopCore {
         // A leader elsewhere may not have heard yet that this node's memory is full. Only the leader knows whether a
         // transaction with `ONCE` was done before, or whether a move, a `STREAM.SET` or a delivery of events needs memory here.
         if request.bytes.count >= replicas.memory.obtainable, isWrite, requester.sequence == nil,
-            request.bytes.count >= replicas.memory.reserveRoom.forWorkers,
+            !mayUseReserve(request, row, of: requester.session, now: now.boot),
             services.cluster.isReplicatedHere(group),
             !services.executor.beginsWithOnce(row, request),
             services.executor.table.rows[row].loanStep == nil,
@@ -450,6 +450,10 @@ extension LoopCore {
             forwarding.send(
                 request, isWrite: isWrite, at: location, to: group, for: requester, now: now,
                 using: &services)
+            if services.executor.table.rows[row].alwaysBlocks {
+                forwarding.noteTakenJobs(
+                    1, from: group, by: requester.session, now: now.boot, using: &services)
+            }
             return .accepted
         }
         let ticket = ReplyTicket(
@@ -464,6 +468,18 @@ extension LoopCore {
                 request, ticket, isWrite: isWrite, at: location, of: group, using: services)
         }
         return disposition
+    }
+
+    /// Whether a leader might admit a write to this node's queue reserve.
+    @inline(never)
+    func mayUseReserve(
+        _ request: borrowing Request, _ row: Int, of session: SessionIndex, now: Instant
+    ) -> Bool {
+        let (room, credit) = (
+            replicas.memory.reserveRoom, services.connections[session].requeueCredit
+        )
+        return request.bytes.count < room.inWhole
+            && (room.isOpen || credit.isAvailable(now: now) || services.executor.movesJobs(row))
     }
 
     /// Whether a new request in database 0 may start without overtaking one to another shard.

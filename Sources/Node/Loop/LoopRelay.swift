@@ -54,6 +54,8 @@ struct LoopRelay {
                     ForwardFrame.append(unblock: ending, key, to: &$0)
                 }
             } ?? false
+        case .credit(let key, let count):
+            append(for: key.group, services) { ForwardFrame.append(credit: count, key, to: &$0) }
         case .interests(let place):
             append(for: place.group, services) {
                 ForwardFrame.append(.interests, place.chunk(in: frame), to: &$0)

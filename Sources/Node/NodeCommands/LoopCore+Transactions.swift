@@ -110,7 +110,7 @@ extension LoopCore {
             request.bytes.count
                 >= replicas.memoryLeft(for: location.slot, now: now, by: services.cluster),
             // Only the whole transaction shows its claim to a reserve.
-            !replicas.mayHaveReserve
+            !replicas.mayHaveReserve, !mayUseReserve(request, row, of: index, now: now.boot)
         {
             services.statistics.memoryRefusals += 1
             return services.refuse(requester, .outOfMemory)

@@ -19,7 +19,7 @@ struct KeyBorrower {
         case begin
         case lend(UInt64, keys: [[UInt8]], homeTime: Int64)
         case roomForMove(UInt64, in: GroupID?)
-        case prepare(UInt64, part: Int, SlotID)
+        case prepare(UInt64, part: Int, SlotID, keys: NameList)
         case open(UInt64)
         case commit(UInt64, ClosedRange<SlotID>)
         case relay(UInt64)
@@ -84,6 +84,8 @@ struct KeyBorrower {
         var isReadingPages = false
         /// The keys whose owners have no memory left, or too few replicas.
         var ownerErrors = NameTable<CommandError>()
+        /// The borrowed and shipped keys whose owners are full.
+        var reserves = NameTable<ReserveReport>()
 
         var graceMilliseconds: Int {
             KeyWants.graceMilliseconds(keys.count + round.keyCount) + round.byteCount / 20_000
@@ -150,6 +152,27 @@ struct KeyBorrower {
             }
         }
         return found
+    }
+
+    /// What the reserve of a key's owner offers; `nil` unless that owner was full when it froze the key.
+    func reserve(of key: Span<UInt8>) -> ReserveReport? {
+        for position in 0..<loans.count where loans[valueAt: position].phase == .open {
+            if let index = loans[valueAt: position].reserves.index(of: key) {
+                return loans[valueAt: position].reserves[valueAt: index]
+            }
+        }
+        return nil
+    }
+
+    /// The distinct reports on all keys of the open loans.
+    var reserves: [ReserveReport] {
+        var reports: [ReserveReport] = []
+        for loan in loans.values where loan.phase == .open {
+            for item in loan.reserves.items where !reports.contains(item.value) {
+                reports.append(item.value)
+            }
+        }
+        return reports
     }
 
     func round(of loan: UInt64) -> ShippedRound? { loans[loan]?.round }
@@ -262,7 +285,7 @@ struct KeyBorrower {
                 late.append(slots.lowerBound)
                 continue
             case .lend(let loan, let keys, _): (id, slot) = (loan, Self.slot(of: keys[0]))
-            case .prepare(let loan, _, let owner): (id, slot) = (loan, owner)
+            case .prepare(let loan, _, let owner, _): (id, slot) = (loan, owner)
             default: continue
             }
             guard let loan = loans[id], loan.phase == .lending else { continue }
@@ -354,11 +377,14 @@ struct KeyBorrower {
             loan.callCount += 1
         }
         for part in Self.parts(of: keys.items.map(\.name), cluster) {
+            let list = NameList(part)
             let steps = [
-                KeyLoanRequest(.room), KeyLoanRequest(.lend, id: id, names: part),
-                read(part, in: id, returnsFirst: false),
+                words(KeyLoanRequest(.room), list.bytes),
+                words(KeyLoanRequest(.lend, id: id), names: list),
+                words(read([], in: id, returnsFirst: false), names: list),
             ]
-            send(steps, to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
+            outgoing.append(
+                (steps, Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time)))
             loan.callCount += 1
         }
         loans[id] = loan
@@ -520,12 +546,12 @@ struct KeyBorrower {
                 return beginAt = retryAt
             }
             resume(listing, decisions)
-        case .prepare(let id, let part, _):
+        case .prepare(let id, let part, _, let keys):
             guard loans[id]?.phase == .lending else { return }
             guard let votes = bytes.flatMap({ try? PartVotes(decoding: $0) }) else {
                 return beginReturn(of: id, now: now)
             }
-            let ownerError = Self.ownerError(in: answers).map { CommandError($0) }
+            let ownerError = Self.ownerError(in: answers).map { note($0, ofKeys: keys, in: id) }
             changeRound(of: id) { $0.receive(votes, ownerError: ownerError, forPart: part) }
             loans[id]?.callCount -= 1
         case .open(let id):
@@ -662,10 +688,11 @@ struct KeyBorrower {
         guard var parcel = answers.last?.bytes.flatMap({ try? KeyParcel(decoding: $0) }) else {
             return beginReturn(of: id, now: now)
         }
-        if let error = Self.ownerError(in: answers) {
-            for key in keys { loans[id]?.ownerErrors.insert(key.span, CommandError(error)) }
+        if let text = Self.ownerError(in: answers) {
+            let error = note(text, ofKeys: NameList(keys), in: id)
+            for key in keys { loans[id]?.ownerErrors.insert(key.span, error) }
             let affected = NameTable(keys)
-            wants.note(CommandError(error), in: id) { affected.index(of: $0.span) != nil }
+            wants.note(error, in: id) { affected.index(of: $0.span) != nil }
         }
         // The home shard's clock is ahead by at most this, so no deadline comes early.
         let (shift, slack) = (times.upperBound - parcel.time, Self.clockSlackMilliseconds)
@@ -688,6 +715,20 @@ struct KeyBorrower {
         loans[id]?.callCount -= 1
     }
 
+    /// Keeps the ``ReserveReport``s in an owner's refusal of `room`, and returns its cause.
+    private mutating func note(_ error: String, ofKeys keys: NameList, in id: UInt64)
+        -> CommandError
+    {
+        guard let index = loans.index(of: id) else { return CommandError(error) }
+        let (cause, reports) = ReserveReport.read(error, keyCount: keys.count)
+        var position = 0
+        keys.visit { key in
+            loans[valueAt: index].reserves.insert(key, reports[position])
+            position += 1
+        }
+        return cause
+    }
+
     private mutating func endCall(of id: UInt64, dueAt: Instant) {
         assert(loans[id]?.callCount ?? 0 > 0, "loan \(id) has no call")
         loans[id]?.callCount -= 1
@@ -701,9 +742,10 @@ struct KeyBorrower {
             let room = KeyLoanRequest(.room, id: UInt64(shipment.storedByteCount))
             let prepare = words(
                 KeyLoanRequest(.prepare, id: id), names: shipment.keys, shipment.payload)
-            let steps = (room.id > 0 || home.requiresReplicas ? [words(room)] : []) + [prepare]
-            outgoing.append(
-                (steps, shipment.slot, .prepare(id, part: shipment.part, shipment.slot)))
+            let needsRoom = room.id > 0 || home.requiresReplicas
+            let steps = (needsRoom ? [words(room, shipment.keys.bytes)] : []) + [prepare]
+            let call = Call.prepare(id, part: shipment.part, shipment.slot, keys: shipment.keys)
+            outgoing.append((steps, shipment.slot, call))
         }
     }
 

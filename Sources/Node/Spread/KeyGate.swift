@@ -197,7 +197,13 @@ struct KeyGate {
         let ownerError =
             ownership.hasBorrowedKey ? borrower?.ownerError(ofKeys: ownership.otherKeys) : nil
         if let cause = ownerError ?? want?.ownerError {
-            if let error = Self.refusal(of: request, row, for: cause, on: shard, replicas, services)
+            terms.claim = OwnerShortage.claim(
+                of: request, row, despite: cause, by: session, on: shard, borrower, now: now,
+                replicas, services)
+        }
+        if let cause = ownerError ?? want?.ownerError, terms.claim == nil {
+            if let error = OwnerShortage.refusal(
+                of: request, row, for: cause, on: shard, replicas, services)
             {
                 return .refuse(error)
             }
@@ -249,7 +255,7 @@ struct KeyGate {
                 request, row: row, at: nil, on: machine, plan: plan, services.executor)
             if let refusal = ownership.refusal { return .refuse(refusal) }
             if let cause = ShippingGate.sizeError(of: plan, replicas, services),
-                let error = Self.refusal(
+                let error = OwnerShortage.refusal(
                     of: request, row, for: cause, on: shard, replicas, services)
             {
                 return .refuse(error)
@@ -272,11 +278,16 @@ struct KeyGate {
             }
             var terms = WriteTerms()
             (terms.hasBorrowedKey, terms.extraByteCount) = (true, -admission.replyByteCount)
-            if let cause = admission.ownerError ?? want?.ownerError,
-                let error = Self.refusal(
-                    of: request, row, for: cause, on: shard, replicas, services)
-            {
-                return .refuse(error)
+            if let cause = admission.ownerError ?? want?.ownerError {
+                terms.claim = OwnerShortage.claim(
+                    of: request, row, despite: cause, by: session, on: shard, borrower, now: now,
+                    replicas, services)
+                if terms.claim == nil,
+                    let error = OwnerShortage.refusal(
+                        of: request, row, for: cause, on: shard, replicas, services)
+                {
+                    return .refuse(error)
+                }
             }
             if admission.plan.isWrite {
                 note = .decision(
@@ -568,35 +579,6 @@ struct KeyGate {
     ) -> UInt64 {
         Keyspace.hash(of: request.bytes.extracting(last: isExact ? .max : 512))
             &+ UInt64(request.bytes.count) &+ UInt64(version.rawValue) << 56
-    }
-
-    /// The error for a request that needs the memory or the replicas that an owner of its keys lacks.
-    private static func refusal(
-        of request: borrowing Request, _ row: Int, for cause: CommandError, on shard: ShardIndex,
-        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
-    ) -> CommandError? {
-        let error =
-            cause == .noReplicas
-            ? replicas.errorForMissingReplicas(request, row, on: shard, services)
-            : services.executor.memoryError(row, request, cause: cause)
-        guard let error,
-            !isRepeatedOnce(
-                request, row, on: replicas.shards[shard].ownedMachine,
-                now: replicas.shards[shard].appliedStamp, services.executor)
-        else { return nil }
-        return cause == .noReplicas ? error : replicas.memoryRefusal(error, cause: cause)
-    }
-
-    /// Whether it is a transaction that has run before under its `ONCE`, and so needs no memory.
-    private static func isRepeatedOnce(
-        _ request: borrowing Request, _ row: Int, on machine: StateMachine, now: Int64,
-        _ executor: borrowing CommandExecutor
-    ) -> Bool {
-        guard executor.beginsWithOnce(row, request) else { return false }
-        var context = ExecutionContext(
-            now: now, featureVersion: machine.featureVersion, database: SpreadRules.database)
-        var reply = ReplyWriter(isDiscarding: true)
-        return (try? machine.dryRun(TransactionRequest.peekOnce, request, &context, &reply)) == true
     }
 
     /// - Returns: `nil` if there are too many.

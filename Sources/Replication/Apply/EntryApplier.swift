@@ -115,6 +115,7 @@ struct EntryApplier {
         _ services: inout some Services
     ) -> ExecutionContext {
         var context = suspended.context
+        let effects = exchange(&context.scriptEffects, with: [])
         machine.releaseNotifications(
             to: local, in: context.database, work: &services.executor.workInTurn)
         // The last blocked read may have ended meanwhile.
@@ -143,7 +144,15 @@ struct EntryApplier {
         }
         if tag.isSet { local.receipts.add(outcome.reply.span, for: tag, at: index) }
         var relayed: OpenReply?
-        services.onLoop { relayed = $0.relay(&outcome, of: suspended, request) }
+        var takenCount = 0
+        services.onLoop { loop in
+            if loop.creditsTakenJobs, ticket != nil, !suspended.isRead {
+                takenCount = loop.executor.takenJobCount(
+                    by: row, request, reply: outcome.reply.span, scripts: effects)
+            }
+            relayed = loop.relay(&outcome, of: suspended, request)
+        }
+        defer { if takenCount > 0 { credit(takenCount, to: ticket, &services) } }
         let reply = relayed.take() ?? services.beginReply(nil, tag: .none)
         if suspended.isRead || services.settings.fault == .workerWakesNobody {
             services.endReply(reply)
@@ -312,7 +321,12 @@ struct EntryApplier {
         of applying: inout PartlyAppliedEntry, _ payload: Span<UInt8>,
         _ operations: [PendingOperation], _ meter: inout ApplyMeter, _ services: inout some Services
     ) -> Int {
+        var earnsCredit = false
+        services.onLoop {
+            earnsCredit = $0.creditsTakenJobs && $0.executor.table.rows[row].takesJobs
+        }
         guard services.settings.takesFastPath, !services.executor.calls.timesEach,
+            !earnsCredit || applying.batch == nil,
             let body = services.executor.table.bodies[row].write
         else { return 0 }
         let (firstNumber, hasClients) = (applying.number, applying.batch != nil)
@@ -587,6 +601,7 @@ struct EntryApplier {
                 row, request.bytes, isRead: false, context, for: operation?.ticket, tag: tag)
             return true
         }
+        let effects = exchange(&context.scriptEffects, with: [])
         if context.report.wait != nil {
             services.cancelReply(reply)
             blocked.add(
@@ -594,18 +609,31 @@ struct EntryApplier {
                 &host, &services)
             return true
         }
+        var takenCount = 0
         if operation != nil {
             let hasFailed = services.writer.errorCount != errorCount
             services.onLoop {
                 $0.countCall(
                     row, request.bytes, of: session, hasFailed: hasFailed, isFollowed: isFollowed)
+                if $0.creditsTakenJobs { takenCount = $0.takenJobCount(by: row, request, effects) }
             }
         }
         if tag.isSet { local.receipts.add(replyIn: services.writer, for: tag, at: index) }
         endWrite(
             request, row: row, reply, for: operation?.ticket, tag: tag, in: location.database,
             &context, &host, &services)
+        if takenCount > 0 { credit(takenCount, to: operation?.ticket, &services) }
         return true
+    }
+
+    @inline(never)
+    private func credit(_ jobCount: Int, to ticket: ReplyTicket?, _ services: inout some Services) {
+        services.onLoop { loop in
+            guard let session = ticket.flatMap({ loop.connections.session($0.session) }) else {
+                return
+            }
+            loop.creditTakenJobs(jobCount, to: session, now: now.boot)
+        }
     }
 
     /// Sends a write's reply, notifies listeners, and serves the clients that it unblocks.

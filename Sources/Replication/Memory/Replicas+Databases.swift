@@ -86,9 +86,7 @@ extension Replicas {
         _ request: borrowing Request, _ row: Int, _ requester: Requester,
         using services: inout LoopServices
     ) -> Disposition {
-        let cause = CommandError(
-            "OOM command not allowed when used memory > the database's quota in 'maxmemory-databases'."
-        )
+        let cause = CommandError.overQuota
         return services.refuse(
             requester, services.executor.memoryError(row, request, cause: cause) ?? cause)
     }
@@ -174,4 +172,9 @@ extension StateMachine {
         let count = slots.ranges.reduce(0) { $0 + Int($1.last.rawValue - $1.first.rawValue) + 1 }
         return count > 0 ? max(1, quota * count / SlotID.count) : 0
     }
+}
+
+extension CommandError {
+    static let overQuota = CommandError(
+        "OOM command not allowed when used memory > the database's quota in 'maxmemory-databases'.")
 }

@@ -124,6 +124,7 @@ extension Replicas {
         memory.own.used += held + garbage + countMissing(index, beyond: held, now: now)
         memory.own.garbage += garbage
         local.memory.longestQueue = machine.hasBacklog ? machine.longestQueue() : nil
+        if !local.memory.reserveShares.isEmpty { measureShares(of: index, on: machine, now: now) }
         // A new replica counts its shard's size before it has the queue.
         let awaitsData = machine.isLoading || shards[index].appliedIndex == .zero
         local.memory.hasBacklog =

@@ -4,101 +4,181 @@ import Primitives
 import RESP
 import Sessions
 import ShardState
+import Topology
 
-/// Admits writes to the ``QueueReserve``s of a shard's nodes and of its quota.
+/// The memory that a write needs.
+struct ReserveNeed {
+    /// Its request's size plus ``growth``.
+    let byteCount: Int
+    let growth: Int
+    let database: DatabaseID
+}
+
+/// Admits writes to the ``QueueReserve``s of a shard's nodes and of its quota. This node must lead the shard.
 extension Replicas {
-    /// Decides about a write for which there is no memory below the limits. This node must lead the shard.
+    enum OwnersReserve {
+        case there([ReserveReport])
+        case coming
+    }
+
+    /// Decides about a write for which there is no memory below the limits.
     ///
     /// - Returns: `nil` if no reserve has room for it.
     @inline(never)
     mutating func roomInReserve(
-        for request: borrowing Request, _ row: Int, byteCount: Int, growth: Int,
-        in database: DatabaseID, of index: ShardIndex, session: SessionIndex, now: Moment,
-        using services: inout LoopServices
+        for request: borrowing Request, _ row: Int, _ need: ReserveNeed, ownersClaim: ReserveClaim?,
+        of index: ShardIndex, session: SessionIndex, now: Moment, using services: inout LoopServices
     ) -> (room: Room, memory: ScriptTerms.Memory)? {
-        guard shards[index].view.featureVersion >= FeatureVersion.queueReserve,
-            mayHaveReserve || shards[index].local.memory.hasQuota,
-            services.settings.fault != .reserveStaysClosed,
-            let (claim, talliesScripts) = services.executor.reserveClaim(
-                of: row, request, on: shards[index].ownedMachine, in: database,
-                now: shards[index].appliedStamp)
+        let (machine, stamp) = (shards[index].ownedMachine, shards[index].appliedStamp)
+        guard hasReserve(index, services),
+            let demand = services.executor.reserveDemand(
+                of: row, request, on: machine,
+                standing: { machine.standing(of: $0, in: need.database, now: stamp) })
         else { return nil }
-        let patience = services.settings.memoryPatienceMilliseconds
-        func room(for claim: ReserveClaim) -> Room? {
-            self.room(
-                for: claim, byteCount: byteCount, growth: growth, in: database, of: index,
-                patience: patience, now: now)
-        }
+        var claims = services.connections[session].requeueCredit.claims(for: demand, now: now.boot)
+        if let ownersClaim { claims.insert(ownersClaim, at: 0) }
         if services.settings.fault == .producersUseReserve {
-            return room(for: .worker).map { ($0, .available) }
+            claims = [ReserveClaim(.whole, needsBacklog: true)]
         }
-        if claim != .producer, let room = room(for: claim) {
-            return (room, talliesScripts ? .reserve : .available)
-        }
-        // A job that the connection has taken may go to a short queue too.
-        if claim == .producer
-            || claim == .other && talliesScripts && services.executor.mayAddJob(row, request)
-        {
-            let isLong = claim == .producer
-            guard
-                services.connections[session].requeueCredit.allowsPush(
-                    toLongQueue: isLong, now: now.boot),
-                let room = room(for: .worker)
-            else { return nil }
-            if room == .there {
-                services.connections[session].requeueCredit.notePush(
-                    toLongQueue: isLong, now: now.boot)
+        for claim in claims {
+            let taken =
+                claim.depth == .share
+                ? taken(by: demand.keys, in: need.database, of: index, services) : .init()
+            guard let room = room(for: claim, taken, need, of: index, now: now, services) else {
+                continue
             }
-            return (room, .reserve)
+            guard room == .there else { return (room, claim.memory) }
+            charge(need, to: demand.keys, of: index, now: now)
+            if let credit = claim.credit, ownersClaim?.credit == nil {
+                services.connections[session].requeueCredit.spend(credit, now: now.boot)
+            }
+            return (room, claim.memory)
         }
-        // A script may still prove to be a worker's.
-        guard claim == .other, talliesScripts, services.executor.memoryError(row, request) == nil,
-            services.executor.table.rows[row].mayRunScript
-        else { return nil }
-        return room(for: .worker).map { ($0, .workersReserve) }
+        return nil
     }
 
-    /// Gives a connection credit for the jobs that its admitted write takes without blocking.
+    /// Answers a `room` step for the keys in `list`, when there is no memory below the limits.
+    ///
+    /// - Returns: `nil` if no reserve has room.
     @inline(never)
-    func noteTakenJobs(
-        _ request: borrowing Request, _ row: Int, of session: SessionIndex, now: Moment,
-        _ services: inout LoopServices
-    ) {
-        if services.executor.takesScheduledJobs(row, request) {
-            services.connections[session].requeueCredit.noteScheduledJobs(now: now.boot)
-        } else if services.executor.takesJob(row) {
-            services.connections[session].requeueCredit.notePop()
+    mutating func reportReserve(
+        on list: Span<UInt8>, _ need: ReserveNeed, of index: ShardIndex, now: Moment,
+        _ services: borrowing LoopServices
+    ) -> OwnersReserve? {
+        func room(for claim: ReserveClaim, _ taken: ReserveShares.Taken = .init()) -> Room? {
+            self.room(for: claim, taken, need, of: index, now: now, services)
         }
+        guard hasReserve(index, services), let names = NameList(encoded: list),
+            let whole = room(for: ReserveClaim(.whole))
+        else { return nil }
+        guard whole == .there else { return .coming }
+        let hasBacklog = room(for: ReserveClaim(.whole, needsBacklog: true)) != nil
+        let hasFirstHalf = room(for: ReserveClaim(.firstHalf)) != nil
+        var keys: [[UInt8]] = []
+        names.visit { keys.append([UInt8](copying: $0)) }
+        var reports: [ReserveReport] = []
+        for key in keys {
+            let hasShare =
+                hasFirstHalf
+                || room(
+                    for: ReserveClaim(.share),
+                    taken(by: [key], in: need.database, of: index, services)) != nil
+            let standing = shards[index].ownedMachine.standing(
+                of: key.span, in: need.database, now: shards[index].appliedStamp)
+            reports.append(
+                ReserveReport(
+                    standing, hasBacklog: hasBacklog, hasFirstHalf: hasFirstHalf, hasShare: hasShare
+                ))
+        }
+        charge(need, to: keys, of: index, now: now)
+        memory.awaitedGrowth += need.byteCount
+        return .there(reports)
     }
 
-    private mutating func room(
-        for claim: ReserveClaim, byteCount: Int, growth: Int, in database: DatabaseID,
-        of index: ShardIndex, patience: Int, now: Moment
+    private func hasReserve(_ index: ShardIndex, _ services: borrowing LoopServices) -> Bool {
+        shards[index].view.featureVersion >= FeatureVersion.queueReserve
+            && services.settings.fault != .reserveStaysClosed
+    }
+
+    /// - Returns: `nil` if a reserve lacks room.
+    private func room(
+        for claim: ReserveClaim, _ taken: ReserveShares.Taken, _ need: ReserveNeed,
+        of index: ShardIndex, now: Moment, _ services: borrowing LoopServices
     ) -> Room? {
-        let local = shards[index].local
-        var (free, left) = (Int.max, Int.max)
-        let quota = local.memory.databases[database].flatMap { $0.allowance.limit > 0 ? $0 : nil }
-        if let quota {
-            let used = shards[index].ownedMachine.memoryByteCount(of: database)
-            free = max(quota.allowance.left(used: used), quota.queueReserve.room(used: used)[claim])
+        let byteCount = need.byteCount
+        var left = Int.max
+        if let quota = shards[index].local.memory.databases[need.database],
+            quota.allowance.limit > 0
+        {
+            let used = shards[index].ownedMachine.memoryByteCount(of: need.database)
+            let free = max(
+                quota.allowance.left(used: used),
+                quota.queueReserve.room(used: used).free(for: claim, taken: taken.onShard))
+            guard byteCount < free else { return nil }
             left = free - quota.coming.total
         }
-        guard byteCount < free else { return nil }
-        var fullNodes: [NodeID] = []
         let onNodes = roomOnNodes(
-            for: byteCount, growth: growth, of: index, patience: patience, now: now)
+            for: byteCount, growth: need.growth, of: index,
+            patience: services.settings.memoryPatienceMilliseconds, now: now)
         if onNodes == .lacking {
-            fullNodes = shards[index].raft.followerNodes(
-                withMemoryBelow: byteCount + memory.awaitedGrowth + 1, now: now)
-            let peers = memory.peerReserves.room(for: claim, on: fullNodes)
-            let own = max(memory.left, memory.reserveRoom[claim])
+            let peers = memory.peerReserves.room(
+                for: claim, taken: taken.onNode, on: followers(lacking: need, of: index, now: now))
+            let own = max(memory.left, memory.reserveRoom.free(for: claim, taken: taken.onNode))
             guard byteCount < min(own, peers.reported) else { return nil }
             left = min(left, own - memory.awaitedGrowth, peers.left)
         }
-        guard byteCount < left, onNodes != .coming else { return .coming }
-        memory.peerReserves.spend(byteCount, on: fullNodes)
-        if quota != nil { local.memory.databases[database]?.coming.add(byteCount) }
-        return .there
+        return byteCount < left && onNodes != .coming ? .there : .coming
+    }
+
+    private func followers(lacking need: ReserveNeed, of index: ShardIndex, now: Moment) -> [NodeID]
+    {
+        shards[index].raft.followerNodes(
+            withMemoryBelow: need.byteCount + memory.awaitedGrowth + 1, now: now)
+    }
+
+    /// Counts a write against the followers' reports, its quota, and the shares of its keys.
+    private mutating func charge(
+        _ need: ReserveNeed, to keys: [[UInt8]], of index: ShardIndex, now: Moment
+    ) {
+        let (local, machine) = (shards[index].local, shards[index].ownedMachine)
+        memory.peerReserves.spend(need.byteCount, on: followers(lacking: need, of: index, now: now))
+        if local.memory.databases[need.database]?.allowance.limit ?? 0 > 0 {
+            local.memory.databases[need.database]?.coming.add(need.byteCount)
+        }
+        local.memory.reserveShares.charge(
+            need.byteCount, to: keys, in: need.database, operation: shards[index].lastOperation + 1
+        ) { machine.storedByteCount(of: $0, in: need.database) }
+    }
+
+    private func taken(
+        by keys: [[UInt8]], in database: DatabaseID, of index: ShardIndex,
+        _ services: borrowing LoopServices
+    ) -> ReserveShares.Taken {
+        let (rules, node) = (shards[index].ownedMachine.spreadRules, services.settings.nodeID)
+        let shardCount = services.cluster.metadata.shards.values.count {
+            $0.replica(on: node) != nil
+        }
+        return shards[index].local.memory.reserveShares.taken(by: keys, in: database) { key in
+            database.isSharded
+                || database == SpreadRules.database && rules.placement(of: key) != .home
+                ? max(1, shardCount) : 1
+        }
+    }
+
+    /// Updates the shard's ``ReserveShares`` while memory is counted.
+    @inline(never)
+    func measureShares(of index: ShardIndex, on machine: StateMachine, now: Moment) {
+        let isNodeFull =
+            memory.left <= 0
+            || !shards[index].raft.followerNodes(withMemoryBelow: 1, now: now).isEmpty
+        let isLeader = shards[index].isLeader
+        var shares = exchange(&shards[index].local.memory.reserveShares, with: ReserveShares())
+        shares.measure(through: shards[index].resolvedOperation) { database in
+            isLeader && (isNodeFull || machine.quota(of: database)?.free == 0)
+        } size: { key, database in
+            machine.storedByteCount(of: key, in: database)
+        }
+        shards[index].local.memory.reserveShares = shares
     }
 
     /// Whether a write above the limit may still be admitted, as far as this event loop knows.
@@ -126,14 +206,22 @@ extension Replicas {
             services.outbox.releaseFreeMemory()
         }
         // Whichever replica leads next must know of it before this node is full.
-        let isInUse = memory.queueReserve.isOpen && used > memory.limit / 2
+        let isInUse =
+            memory.queueReserve.isOpen
+            ? used > memory.limit / 2 : memory.limit > 0 && memory.obtainable < memory.limit / 8
+        services.creditsTakenJobs =
+            isInUse || memory.rules.hasQuota || !memory.peerReserves.isEmpty
+            || services.cluster.hasHadRules && services.cluster.hasUnrelatedNodes
         let report = memory.peerReserves.takeDueReport(isInUse: isInUse, now: now.boot)
         guard report.isDue else { return }
-        let room = isInUse ? memory.reserveRoom : QueueReserve.Room()
         for index in roster.due(orAll: report.includesSleepers)
         where shards[index].kind == .shard
             && shards[index].featureVersion >= FeatureVersion.queueReserve
         {
+            let isKnown =
+                memory.queueReserve.isOpen
+                || shards[index].featureVersion >= FeatureVersion.namelessReserve
+            let room = isInUse && isKnown ? memory.reserveRoom : QueueReserve.Room()
             for member in shards[index].raft.configuration.members
             where member.node != services.settings.nodeID {
                 send(
@@ -176,5 +264,12 @@ extension Replicas {
             let machine = shards[index].machine, let quota = machine.quota(of: database)
         else { return nil }
         return (machine.memoryByteCount(of: database), quota.limit)
+    }
+}
+
+extension ClusterView {
+    /// Whether some node has no replica of a shard, whose leader then doesn't hear when that node is full.
+    fileprivate var hasUnrelatedNodes: Bool {
+        metadata.shards.values.first.map { $0.replicas.count < metadata.nodes.count } ?? false
     }
 }

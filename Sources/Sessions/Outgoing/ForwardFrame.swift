@@ -80,6 +80,7 @@ package struct ForwardNumber: Equatable, Sendable {
 /// 27 vote    UInt64 replica · UInt64 term: a ``ReadVote``, ahead of the requests; the connection is 0 (from feature version 17 on)
 /// 28 rollCall  UInt64 round: the leader asks whether the event loop's blocked clients are still there; the connection is 0 (from feature version 17 on)
 /// 29 present  UInt64 round: the answer, behind the cancellations of the clients that have left
+/// 30 credit  UInt32 how many more jobs the client has taken (``RequeueCredit``); in both directions (from feature version 17 on)
 /// ```
 ///
 /// From feature version 14 on, a run of requests or replies may omit all headers but the first, its *head*. Each later item is then the byte 21
@@ -126,6 +127,7 @@ package enum ForwardFrame {
         case vote = 27
         case rollCall = 28
         case present = 29
+        case credit = 30
     }
 
     package static func begin(loop: Int, incarnation: UInt64) -> [UInt8] {
@@ -300,6 +302,11 @@ package enum ForwardFrame {
         bytes.append(littleEndian: round)
     }
 
+    package static func append(credit count: Int, _ flow: FlowKey, to bytes: inout [UInt8]) {
+        append(.credit, flow, to: &bytes)
+        bytes.append(littleEndian: UInt32(clamping: count))
+    }
+
     package static func append(busy flow: FlowKey, to bytes: inout [UInt8]) {
         append(.busy, flow, to: &bytes)
     }
@@ -374,6 +381,7 @@ package struct ForwardReader {
         case rollCall(GroupID, round: UInt64)
         case present(GroupID, round: UInt64)
         case busy(GroupID)
+        case credit(FlowKey, count: Int)
         case settle(FlowKey, bytes: Range<Int>)
         case verdict(FlowKey, bytes: Range<Int>)
         case receipt(FlowKey, bytes: Range<Int>)
@@ -425,6 +433,8 @@ package struct ForwardReader {
         case .continuation: preconditionFailure("a continuation has no channel")
         case .closed: return .closed(flow.connection)
         case .busy: return .busy(flow.group)
+        case .credit:
+            return .credit(flow, count: Int(try reader.read(UInt32.self, "count of jobs")))
         case .keepalive: return .keepalive(isNewLink: try reader.read(UInt8.self, "new link") != 0)
         case .hold: return .hold(try reader.read(UInt8.self, "hold") != 0)
         case .vote:
@@ -571,12 +581,14 @@ package enum ForwardItem {
     case closed(ConnectionID)
     /// `CLIENT UNBLOCK`, or a cancellation.
     case unblock(FlowKey, WaitEnding)
+    /// The client has taken jobs from other shards.
+    case credit(FlowKey, count: Int)
 
     /// The flow that it belongs to; that of a connection which is gone has no group.
     package var flow: FlowKey {
         switch self {
         case .request(let flow, _, _, _, _, _, _), .unblock(let flow, _),
-            .settle(let flow):
+            .settle(let flow), .credit(let flow, _):
             flow
         case .closed(let connection): FlowKey(connection: connection, group: .metadata)
         }
@@ -595,6 +607,7 @@ package enum ForwardItem {
                 occasion, touchesKeys: touchesKeys, tracking: tracking, to: &bytes)
         case .settle(let flow): ForwardFrame.append(.settle, body: request, flow, to: &bytes)
         case .closed(let connection): ForwardFrame.append(closed: connection, to: &bytes)
+        case .credit(let flow, let count): ForwardFrame.append(credit: count, flow, to: &bytes)
         case .unblock(let flow, let ending):
             ForwardFrame.append(unblock: ending, flow, to: &bytes)
         }

@@ -462,6 +462,12 @@ package struct Outbox: Sendable {
         ForwardFrame.append(busy: address.key, to: &replies[address.origin, default: []])
     }
 
+    /// Tells the event loop of a flow that its client has taken jobs.
+    mutating func sendCredit(_ count: Int, to address: FlowAddress) {
+        beginReplies(to: address)
+        ForwardFrame.append(credit: count, address.key, to: &replies[address.origin, default: []])
+    }
+
     /// Asks the event loop of a flow whether its blocked clients are still there.
     package mutating func sendRollCall(_ round: UInt64, to address: FlowAddress) {
         beginReplies(to: address)

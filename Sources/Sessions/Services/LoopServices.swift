@@ -22,6 +22,8 @@ package struct LoopServices: ~Copyable {
     package var stalls = StallDetector()
     package var channelOwners = ChannelOwners()
     package var countMirror = CountMirror()
+    /// Whether a push may soon need a ``RequeueCredit``. Until then, only blocking pops earn one.
+    package var creditsTakenJobs = false
     /// What a client or another node has sent, while a long request in it is being executed: whoever keeps the request can
     /// share this. See ``array(of:)``.
     package var longInput: [UInt8] = []

@@ -184,6 +184,9 @@ extension CommandExecutor {
             if table.rows[row].needsMemory {
                 context.storedByteCount += request.bytes.count
                 byteCount &+= request.bytes.count &+ (request.count &- 1) &* memoryOfArgument
+                context.scriptEffects.formUnion(.stored)
+            } else if table.rows[row].takesJobs {
+                context.scriptEffects.formUnion(.removedElements)
             }
             if script.canRollBack {
                 // The undo log ends with the script, so it counts toward the limit but not toward the allowance.

@@ -82,6 +82,8 @@ package struct DispatchTable: Sendable {
         package var isMetered = false
         /// Whether it ``isBlocking`` and has a mandatory timeout, like `BRPOP`.
         package var alwaysBlocks = false
+        /// Whether it removes elements of a list or a sorted set, or delivers a stream's entries.
+        package var takesJobs = false
         /// One flag for both, so that routing tests other commands only once.
         package var isScriptOrFlush = false
         package var isFlush: Bool { isScriptOrFlush && !mayRunScript }
@@ -323,6 +325,9 @@ package struct DispatchTable: Sendable {
         row.drawsAtRandom = command.traits.contains(.drawsAtRandom)
         row.indexUse = command.indexUse
         row.alwaysBlocks = command.block?.isMandatory == true
+        row.takesJobs =
+            command.categories.isDisjoint(with: [.list, .sortedSet])
+            ? row.isOfStreams && row.handsOut : kind.isWrite && (row.handsOut || !row.needsMemory)
         // Releases whose `STREAM.SET` never grows apply it whatever the budget.
         row.isBudgeted =
             runsScript

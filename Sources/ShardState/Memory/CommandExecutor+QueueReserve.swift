@@ -51,14 +51,12 @@ extension ReplicatedState {
         of request: borrowing Request, _ keys: KeyPositions, _ context: borrowing ExecutionContext
     ) -> [QueueSize] {
         var sizes: [QueueSize] = []
-        let (now, countsDeadLetters) = (
-            context.now, context.featureVersion >= FeatureVersion.deadLetterBacklog
-        )
+        let (now, featureVersion) = (context.now, context.featureVersion)
         withKeyspace(of: context.database) { keyspace in
             for index in keys.indices(in: request) ?? [] {
                 sizes.append(
                     keyspace.queueSize(
-                        of: request[index], countsDeadLetters: countsDeadLetters, now: now))
+                        of: request[index], featureVersion: featureVersion, now: now))
             }
         }
         return sizes

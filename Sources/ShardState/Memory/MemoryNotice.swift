@@ -23,7 +23,8 @@ package struct MemoryNotice: Equatable, Sendable {
         case offer(ScriptGrant)
         /// From the leader to a follower that lags, from ``FeatureVersion/shardSizes`` on: the shard's memory after the entry `index`.
         case size(Int, index: LogIndex)
-        /// To all, from ``FeatureVersion/queueReserve`` on: the room in the reserve of the sender's node.
+        /// To all, from ``FeatureVersion/queueReserve`` on: the room in the reserve of the sender's node. A closed one is
+        /// reported from ``FeatureVersion/namelessReserve`` on.
         case queueReserve(QueueReserve.Room)
     }
 
@@ -69,8 +70,8 @@ package struct MemoryNotice: Equatable, Sendable {
             begin(kind: 10, byteCount)
             bytes.append(littleEndian: index.rawValue)
         case .queueReserve(let room):
-            begin(kind: 11, room.forOthers)
-            bytes.append(littleEndian: UInt64(room.forWorkers))
+            begin(kind: room.isOpen ? 11 : 12, room.inFirstHalf)
+            bytes.append(littleEndian: UInt64(room.inWhole))
         }
         return bytes
     }
@@ -102,10 +103,11 @@ package struct MemoryNotice: Equatable, Sendable {
             content = .reserve(LogIndex(try reader.read(UInt64.self, "index")))
         case 9 where number == 0: content = .offer(try ScriptGrant(reading: &reader))
         case 10: content = .size(number, index: LogIndex(try reader.read(UInt64.self, "index")))
-        case 11:
+        case 11, 12:
             content = .queueReserve(
                 QueueReserve.Room(
-                    forOthers: number, forWorkers: try reader.readQuantity("room of a reserve")))
+                    inFirstHalf: number, inWhole: try reader.readQuantity("room of a reserve"),
+                    isOpen: kind == 11))
         default: throw DecodingFailure(what: "kind of notice", offset: 4)
         }
         try reader.expectEnd("end of a notice")

@@ -21,23 +21,28 @@ package struct PeerReserves: Sendable {
 
     package init() {}
 
+    /// Whether no peer is nearly full, or half full with a backlog.
+    package var isEmpty: Bool { reports.isEmpty }
+
     /// Whether a peer's reserve may be open.
-    package var isAnyOpen: Bool { !reports.isEmpty }
+    package var isAnyOpen: Bool { reports.contains { $1.room.isOpen } }
 
     package mutating func note(_ room: QueueReserve.Room, of node: NodeID, now: Instant) {
-        reports[node] = room == QueueReserve.Room() ? nil : Report(room: room, at: now)
+        reports[node] = room.inWhole == 0 ? nil : Report(room: room, at: now)
     }
 
     package mutating func removeOutdated(now: Instant) {
-        guard isAnyOpen else { return }
+        guard !isEmpty else { return }
         reports.removeAll { _, report in now.milliseconds(since: report.at) > Self.lifeMilliseconds
         }
     }
 
     /// The least room of these nodes, as reported and after the writes admitted since.
-    package func room(for claim: ReserveClaim, on nodes: [NodeID]) -> (reported: Int, left: Int) {
+    package func room(for claim: ReserveClaim, taken: Int, on nodes: [NodeID]) -> (
+        reported: Int, left: Int
+    ) {
         nodes.reduce((.max, .max)) { least, node in
-            let reported = reports[node]?.room[claim] ?? 0
+            let reported = reports[node]?.room.free(for: claim, taken: taken) ?? 0
             let left = reported - (reports[node]?.spentByteCount ?? 0)
             return (min(least.reported, reported), min(least.left, left))
         }

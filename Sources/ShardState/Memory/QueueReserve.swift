@@ -2,22 +2,26 @@ import Primitives
 
 /// Memory above a node's limit or a database's quota that lets a full queue drain (docs/internals/memory.md).
 ///
-/// Invariant: it is closed, and has no room, unless a backlog exists or has just left the memory nearly full.
+/// Invariant: it is closed unless a backlog exists or has just left the memory nearly full. A closed one admits only the writes that
+/// would otherwise lose or strand a job.
 package struct QueueReserve: Sendable {
-    /// The bytes that are free for each ``ReserveClaim``, including those below the limit.
+    /// The bytes that are free, including those below the limit.
     package struct Room: Equatable, Sendable {
-        package let forOthers: Int
-        package let forWorkers: Int
+        package let inFirstHalf: Int
+        package let inWhole: Int
+        package let isOpen: Bool
 
-        package init(forOthers: Int = 0, forWorkers: Int = 0) {
-            (self.forOthers, self.forWorkers) = (forOthers, forWorkers)
+        package init(inFirstHalf: Int = 0, inWhole: Int = 0, isOpen: Bool = true) {
+            (self.inFirstHalf, self.inWhole, self.isOpen) = (inFirstHalf, inWhole, isOpen)
         }
 
-        package subscript(claim: ReserveClaim) -> Int {
-            switch claim {
-            case .producer: 0
-            case .other: forOthers
-            case .worker: forWorkers
+        /// `taken` is what the write's keys have of the reserve already.
+        package func free(for claim: ReserveClaim, taken: Int) -> Int {
+            guard isOpen || !claim.needsBacklog else { return 0 }
+            switch claim.depth {
+            case .firstHalf: return inFirstHalf
+            case .share: return max(inFirstHalf, inWhole - taken)
+            case .whole: return inWhole
             }
         }
     }
@@ -33,7 +37,9 @@ package struct QueueReserve: Sendable {
     package var isOpen: Bool { backlogSeenAt != nil }
 
     /// 0 while it is closed.
-    package var byteCount: Int { isOpen ? max(limit / 16, min(8 << 20, limit / 2)) : 0 }
+    package var byteCount: Int { isOpen ? size : 0 }
+
+    private var size: Int { max(limit / 16, min(8 << 20, limit / 2)) }
 
     /// Opens or closes it. A `limit` of 0 is none.
     package mutating func measure(limit: Int, used: Int, hasBacklog: Bool, now: Instant) {
@@ -49,9 +55,8 @@ package struct QueueReserve: Sendable {
     }
 
     package func room(used: Int) -> Room {
-        guard isOpen else { return Room() }
-        return Room(
-            forOthers: max(0, limit + byteCount / 2 - used),
-            forWorkers: max(0, limit + byteCount - used))
+        Room(
+            inFirstHalf: max(0, limit + size / 2 - used), inWhole: max(0, limit + size - used),
+            isOpen: isOpen)
     }
 }

@@ -17,9 +17,9 @@ struct QueueTally {
         for (before, after) in zip(before, after) {
             let added = before.isLongQueue ? max(0, after.count - before.count) : 0
             // Producers trim their streams.
-            let removed = before.isStream ? 0 : max(0, before.count - after.count)
+            let removed = before.type == .stream ? 0 : max(0, before.count - after.count)
             surplus = Int32(clamping: Int(surplus) + added - removed)
-            if removed > 0 || before.isStream && row.handsOut { hasTaken = true }
+            if removed > 0 || before.type == .stream && row.handsOut { hasTaken = true }
         }
         if row.needsMemory { hasStored = true }
     }

@@ -23,6 +23,8 @@ package struct ShardMemory {
     /// The longest queue at the last count, and whether any database had a backlog.
     package var longestQueue: (database: DatabaseID, queue: LongQueue)?
     package var hasBacklog = false
+    /// On the leader, while it admits writes to a reserve.
+    package var reserveShares = ReserveShares()
     /// On the leader: what it had applied when it last looked for lagging followers.
     package var lagCheckIndex = LogIndex.zero
     package var pace = RequestPace()

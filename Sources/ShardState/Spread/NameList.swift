@@ -2,7 +2,7 @@ import Primitives
 
 /// Names in one buffer, each behind its `UInt32` size, as a ``KeyLoanRequest`` carries them. It takes no allocation for each name.
 package struct NameList {
-    private(set) var bytes: [UInt8] = []
+    package private(set) var bytes: [UInt8] = []
     package private(set) var count = 0
 
     package init(_ names: [[UInt8]] = []) {

@@ -1,0 +1,181 @@
+import Commands
+import Keyspace
+import Primitives
+import RESP
+
+/// What a write or a transaction does to queues, as far as that can be told before it runs (docs/internals/memory.md).
+package struct ReserveDemand {
+    package enum Role: Comparable, Sendable {
+        /// It adds to a long list or stream.
+        case producer
+        /// It adds to a short one. Workers may empty that at once and keep the jobs elsewhere, so it has no share.
+        case pusher
+        case other
+        /// It stores nothing, except for captured events.
+        case remover
+        /// It only moves jobs, or sets up a consumer.
+        case mover
+    }
+
+    /// What the classification needs to know of a key.
+    package struct Standing {
+        package var isPresent: Bool
+        package var isLongQueue: Bool
+        package var isSortedSet: Bool
+
+        package init(isPresent: Bool, isLongQueue: Bool = false, isSortedSet: Bool = false) {
+            (self.isPresent, self.isLongQueue) = (isPresent, isLongQueue)
+            self.isSortedSet = isSortedSet
+        }
+
+        package init(_ size: QueueSize) {
+            self.init(
+                isPresent: size.count > 0, isLongQueue: size.isLongQueue,
+                isSortedSet: size.type == .sortedSet)
+        }
+    }
+
+    package fileprivate(set) var role = Role.remover
+    /// The keys that may grow.
+    package fileprivate(set) var keys: [[UInt8]] = []
+    /// Whether its scripts are judged by a ``QueueTally``. Rolling one back would leave a transaction with a plain write half done.
+    fileprivate var talliesScripts = true
+    /// Whether a plain command adds to a list, a sorted set or a stream.
+    fileprivate var mayAddJob = false
+    /// Whether only scripts store something.
+    fileprivate var isScriptOnly = false
+
+    /// The claims to try, in order.
+    ///
+    /// - Parameters:
+    ///   - hasTakenJob: Whether the connection has just done so. The reserve is then open to it.
+    ///   - hasCredit: Whether it may push a job.
+    package func claims(hasTakenJob: Bool, hasCredit: (ReserveClaim.Credit) -> Bool)
+        -> [ReserveClaim]
+    {
+        let (needsBacklog, memory): (_, ScriptTerms.Memory) = (
+            !hasTakenJob, talliesScripts ? .reserve : .available
+        )
+        var claims: [ReserveClaim] = []
+        switch role {
+        case .mover: return [ReserveClaim(.whole, memory: memory)]
+        case .remover: return [ReserveClaim(.whole, needsBacklog: true, memory: memory)]
+        case .producer: break
+        case .pusher, .other:
+            claims = [ReserveClaim(.firstHalf, needsBacklog: needsBacklog, memory: memory)]
+            if role == .other, !keys.isEmpty {
+                claims.append(ReserveClaim(.share, needsBacklog: needsBacklog, memory: memory))
+            }
+        }
+        let credit: ReserveClaim.Credit = role == .producer ? .longQueue : .shortQueue
+        if mayAddJob, talliesScripts, hasCredit(credit) {
+            claims.append(ReserveClaim(.whole, memory: memory, credit: credit))
+        }
+        // A script may still prove to be a worker's.
+        if isScriptOnly, talliesScripts {
+            claims.append(ReserveClaim(.whole, needsBacklog: needsBacklog, memory: .workersReserve))
+        }
+        return claims
+    }
+}
+
+extension CommandExecutor {
+    /// The commands of a write, added up.
+    private struct Survey {
+        var demand = ReserveDemand()
+        var (hasScript, hasPlainWrite, scriptNamesQueue) = (false, false, false)
+        var (moves, removes, acknowledges) = (false, false, false)
+    }
+
+    /// Classifies a write or a transaction. `standing` describes its keys, which may be on other shards.
+    ///
+    /// - Returns: `nil` if it has a script that may add to a long queue, and can't be rolled back.
+    @inline(never)
+    package func reserveDemand(
+        of row: Int, _ request: borrowing Request, on machine: StateMachine,
+        standing: (Span<UInt8>) -> ReserveDemand.Standing
+    ) -> ReserveDemand? {
+        var survey = Survey()
+        var (writeCount, hasDeclaredScript) = (0, false)
+        if table.isTransaction(row) {
+            // It would keep a rolled-back script's `-OOM` as the reply to every retry.
+            survey.hasPlainWrite = beginsWithOnce(row, request)
+            _ = containsQueued(in: request) { row, command in
+                guard !table.isTransaction(row), !table.rows[row].isOnce,
+                    table.rows[row].acceptsCount(command.count),
+                    table.rows[row].kind(onOneShard: true).isWrite
+                else { return false }
+                add(row, command, to: &survey, standing)
+                writeCount += 1
+                if declaresNeedOfMemory(row, command, on: machine) { hasDeclaredScript = true }
+                return false
+            }
+        } else {
+            add(row, request, to: &survey, standing)
+        }
+        var demand = survey.demand
+        demand.isScriptOnly = survey.hasScript && !survey.hasPlainWrite
+        if demand.role == .remover, survey.moves { demand.role = .mover }
+        if survey.hasScript, survey.hasPlainWrite {
+            demand.talliesScripts = false
+            return demand.role == .producer || survey.scriptNamesQueue ? nil : demand
+        }
+        // As in Redis, such a script never fails for lack of memory once its transaction has begun.
+        if hasDeclaredScript, writeCount > 1 {
+            demand.talliesScripts = false
+            return survey.scriptNamesQueue && !survey.removes && !survey.acknowledges ? nil : demand
+        }
+        // A transaction that also removes an element puts a job back, or caps its list.
+        if survey.removes { demand.role = max(demand.role, .other) }
+        return demand
+    }
+
+    private func add(
+        _ index: Int, _ command: borrowing Request, to survey: inout Survey,
+        _ standing: (Span<UInt8>) -> ReserveDemand.Standing
+    ) {
+        let (row, categories) = (table.rows[index], table.commands[index].categories)
+        let positions = row.keys.indices(in: command) ?? []
+        let keys = positions.map { standing(command[$0]) }
+        var role = ReserveDemand.Role.other
+        if row.mayRunScript {
+            survey.hasScript = true
+            if keys.contains(where: \.isLongQueue) { survey.scriptNamesQueue = true }
+        } else if !row.needsMemory {
+            guard keys.contains(where: \.isPresent) else { return }
+            if !categories.isDisjoint(with: [.list, .set, .sortedSet, .hash]) {
+                survey.removes = true
+            }
+            if row.isOfStreams { survey.acknowledges = true }
+            return
+        } else if movesJobs(index) {
+            return (survey.hasPlainWrite, survey.moves) = (true, true)
+        } else {
+            survey.hasPlainWrite = true
+            if !categories.isDisjoint(with: [.list, .stream]) { role = .pusher }
+            if role == .pusher || categories.contains(.sortedSet) { survey.demand.mayAddJob = true }
+            // Workers record their jobs in long sorted sets too, so only its share stops a producer of delayed jobs.
+            if keys.contains(where: { $0.isLongQueue && !$0.isSortedSet }) { role = .producer }
+        }
+        survey.demand.role = min(survey.demand.role, role)
+        survey.demand.keys += positions.map { command.copy($0) }
+    }
+
+    /// Whether the command moves jobs, or sets up a stream's consumer.
+    package func movesJobs(_ row: Int) -> Bool {
+        [.groupCreate, .groupCreateConsumer, .streamRedrive].contains(table.rows[row].shardedUse)
+            || table.rows[row].handsOut
+                && !table.commands[row].categories.isDisjoint(with: [.list, .sortedSet])
+    }
+}
+
+extension StateMachine {
+    /// The standing of a key that this shard has, by its applied state.
+    package func standing(of key: Span<UInt8>, in database: DatabaseID, now: Int64)
+        -> ReserveDemand.Standing
+    {
+        var standing = ReserveDemand.Standing(isPresent: false)
+        withKeyspace(of: database) { standing = .init($0.queueSize(of: key, now: now)) }
+        return standing
+    }
+}
