@@ -33,6 +33,45 @@ extension Keyspace {
         return storedVersion(at: place) ?? removed.latestVersion(of: place.hash)
     }
 
+    /// Whether an absent key may have been written after `index`, although no record says so.
+    ///
+    /// - Parameter isLogged: Whether all replicas must give the same answer. Otherwise this replica's ``WatchedKeys`` can rule it out.
+    package func mayHaveForgotten(
+        _ key: Span<UInt8>, after index: UInt64, through last: UInt64, isLogged: Bool
+    ) -> Bool {
+        guard hasForgottenRemovals(after: index, through: last) else { return false }
+        guard !isLogged, let watch = removed.watched[key] else { return true }
+        return watch.floor.map { Entry.mayHaveChanged($0, after: index, through: last) } ?? false
+    }
+
+    /// A version that no write of an absent key is later than, as far as this replica knows; 0 without one.
+    package func versionBound(ofAbsent key: Span<UInt8>, at place: borrowing Place) -> UInt32 {
+        let floor = removed.watched[key].map(\.floor) ?? removed.trimFloor
+        return removed.later(lastVersion(ofAbsent: place), or: floor) ?? 0
+    }
+
+    /// Records that a client has watched an absent key here.
+    package mutating func noteWatch(ofAbsent key: Span<UInt8>, at place: borrowing Place) {
+        removed.watched.add(key, hash: place.hash, floor: removed.trimFloor)
+    }
+
+    /// Those keys, unless they have been handed over.
+    package var watchedKeys: [[UInt8]] { removed.watched.keys }
+
+    /// Returns whether the key is one of the ``watchedKeys``, and takes it off that list.
+    package mutating func handOverWatch(of key: Span<UInt8>) -> Bool {
+        removed.watched.handOver(key)
+    }
+
+    /// What differs after any write, removal or expiry of the key in a later entry.
+    package func mark(at place: borrowing Place) -> KeyMark {
+        let stored = storedVersion(at: place)
+        return KeyMark(
+            isPresent: place.isPresent, storedVersion: stored,
+            removedVersion: stored == nil ? lastVersion(ofAbsent: place) : nil,
+            floor: stored == nil ? removed.trimFloor : nil)
+    }
+
     /// Gives an expired entry its version back, after another shard has returned it unwritten.
     package mutating func restoreVersion(_ version: UInt32, ofAbsent place: borrowing Place) {
         check(place)
@@ -44,6 +83,14 @@ extension Keyspace {
         removed.noteChange(version)
         removed.add(place.hash, version: version)
     }
+}
+
+/// See ``Keyspace/mark(at:)``.
+package struct KeyMark: Equatable {
+    fileprivate let isPresent: Bool
+    fileprivate let storedVersion: UInt32?
+    fileprivate let removedVersion: UInt32?
+    fileprivate let floor: UInt32?
 }
 
 extension Entry {

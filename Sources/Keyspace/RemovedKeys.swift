@@ -20,6 +20,8 @@ package struct RemovedKeys {
     /// How many records remain when twice as many are trimmed. A change needs a feature version.
     package static var keptCount: Int { 32_768 }
     private static var bucketCount: Int { 1024 }
+    /// Stands for the spread rules, whose last version is recorded like a key's.
+    private static var rulesHash: UInt64 { 0 }
 
     package let isActive: Bool
     /// The version of the last change of any key.
@@ -35,6 +37,9 @@ package struct RemovedKeys {
     private var undo: (lastChange: UInt32, flushFloor: UInt32?)?
     /// The keys that it has removed.
     private var uncommitted = SmallArray<(hash: UInt64, version: UInt32)>()
+
+    /// Not part of the state.
+    var watched = WatchedKeys()
 
     package init(isActive: Bool) { self.isActive = isActive }
 
@@ -76,6 +81,15 @@ package struct RemovedKeys {
         guard undo != nil else { return flush(floor: lastChange) }
         undo?.flushFloor = lastChange
         uncommitted = SmallArray()
+    }
+
+    /// The shard has logged other spread rules, at `version`. Once they have another goal, a key can leave and come back without a
+    /// trace here, so every absent key counts as removed at the last step toward the former goal.
+    package mutating func noteRules(version: UInt32, replacesGoal: Bool) {
+        guard isActive else { return }
+        noteChange(version)
+        if replacesGoal { flushFloor = later(latestVersion(of: Self.rulesHash), or: trimFloor) }
+        add(Self.rulesHash, version: version)
     }
 
     @inline(always)
@@ -122,6 +136,9 @@ package struct RemovedKeys {
                 low = middle + 1
             }
         }
+        var keys = exchange(&watched, with: WatchedKeys())
+        keys.raiseFloors { later(latestVersion(of: $0.hash), or: $0.floor) }
+        watched = keys
         let all = exchange(&records, with: [])
         (trimFloor, heads) = (later(lastChange &+ 1 &- low, than: trimFloor), [])
         for (record, age) in zip(all, ages) where age < low {
@@ -151,6 +168,10 @@ package struct RemovedKeys {
 
     private func later(_ version: UInt32, than other: UInt32?) -> UInt32 {
         other.map { age(of: $0) < age(of: version) ? $0 : version } ?? version
+    }
+
+    func later(_ version: UInt32?, or other: UInt32?) -> UInt32? {
+        version.map { later($0, than: other) } ?? other
     }
 
     private static func bucket(of hash: UInt64) -> Int { Int(hash % UInt64(bucketCount)) }

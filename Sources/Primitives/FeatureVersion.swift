@@ -201,6 +201,8 @@ package enum FeatureVersion {
     package static let namelessReserve: UInt16 = 17
     /// `WATCH` of an absent key fails where its shard can't prove that the key has stayed absent.
     package static let exactWatches: UInt16 = 17
+    /// A leader holds back the writes of database 0 for a `SORT` across shards.
+    package static let writeFences: UInt16 = 17
     /// The highest of any client command. From here on, the fast paths need no check of a command's feature version.
     package static let newestCommand: UInt16 = 16
     /// The highest that this build knows.

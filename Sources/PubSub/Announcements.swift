@@ -1,5 +1,6 @@
 import Commands
 import DequeModule
+import Keyspace
 import Primitives
 import Sessions
 import ShardState

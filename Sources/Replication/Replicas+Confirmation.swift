@@ -80,6 +80,15 @@ extension Replicas {
         return areConfirmed
     }
 
+    /// Requests the round that a read with `ticket` needs. Returns `false` if the shard is not led here, or needs something else.
+    package mutating func requestRound(on shard: ShardIndex, for ticket: ReadTicket) -> Bool {
+        guard shards[shard].isLeader, shards[shard].raft.hasCommittedOwnTerm,
+            shards[shard].view.ticketLimit > .confirmed, shards[shard].confirmation.limit <= ticket
+        else { return false }
+        requestRound(on: shard, ticket, for: nil)
+        return true
+    }
+
     mutating func requestRound(
         on shard: ShardIndex, _ ticket: ReadTicket, for session: SessionReference?
     ) {

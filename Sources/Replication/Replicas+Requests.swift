@@ -162,6 +162,15 @@ extension Replicas {
         {
             return nil
         }
+        if services.executor.table.isTransaction(row), TransactionRequest.hasWatchedKeys(request),
+            let renewed = SpreadWatch.renewingWatches(
+                of: request, on: shards[shard].ownedMachine, in: location.database,
+                applied: shards[shard].appliedIndex.rawValue, now: shards[shard].appliedStamp)
+        {
+            return write(
+                renewed: renewed, row, at: location, on: shard, terms: terms, for: requester,
+                now: now, using: &services)
+        }
         let isLong =
             isSentInParts(request.bytes.count, to: shard, using: services)
             && services.executor.table.mayTravelInParts(request)
@@ -240,6 +249,20 @@ extension Replicas {
                 term: memoryTerm, now: now, &services)
         }
         return .accepted
+    }
+
+    @inline(never)
+    private mutating func write(
+        renewed bytes: [UInt8], _ row: Int, at location: KeyLocation, on shard: ShardIndex,
+        terms: WriteTerms, for requester: Requester, now: Moment, using services: inout LoopServices
+    ) -> Disposition? {
+        var frame = RequestFrame()
+        guard services.executor.parseKept(bytes.span, into: &frame) == row else {
+            preconditionFailure("a transaction with renewed watches can't be read")
+        }
+        return write(
+            Request(bytes: bytes.span, frame: frame), row, at: location, on: shard, terms: terms,
+            for: requester, now: now, using: &services)
     }
 
     /// Whether the write needs a feature version that the cluster has, and the shard is about to get.

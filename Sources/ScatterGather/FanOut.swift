@@ -19,7 +19,7 @@ package struct FanOut {
         /// The command is wrapped in a transaction, which its keys may rule out.
         indirect case asTransaction(MultiKeyCommand)
         /// The shard may refuse a `SORT` whose patterns name keys of other shards.
-        indirect case keyByKey(ScatteredSort)
+        indirect case keyByKey(AtomicSort)
         /// The value that is read first goes to another database.
         indirect case inOtherDatabase(DatabaseCopy)
     }
@@ -53,7 +53,8 @@ package struct FanOut {
     /// Whether it has many rounds that only read, and may therefore end with its client.
     var endsWithClient: Bool {
         switch retry {
-        case .afterConflict, .keyByKey: true
+        case .afterConflict: true
+        case .keyByKey(let sort): !sort.hasFences
         case .asTransaction(let command): command.isValidatedRead
         case .afterShardSplit, .asOrdinaryKey, .whileKeysMove, .inOtherDatabase, nil: false
         }
@@ -111,7 +112,7 @@ package struct FanOut {
     // MARK: Replies
 
     /// Writes the client's reply and counts the command.
-    func answer(using services: inout LoopServices, _ write: (inout ReplyWriter) -> Void) {
+    package func answer(using services: inout LoopServices, _ write: (inout ReplyWriter) -> Void) {
         let reply = services.connections.beginReply(ticket)
         let errorCount = services.connections.writer.errorCount
         write(&services.connections.writer)
@@ -162,7 +163,7 @@ package struct FanOut {
             return step
         case .keyByKey(var sort):
             defer { retry = .keyByKey(sort) }
-            return sort.step(after: replies, &services)
+            return sort.step(after: replies, now: now, &services)
         case .inOtherDatabase(var copy):
             defer { retry = .inOtherDatabase(copy) }
             return copy.step(after: replies, services.cluster)

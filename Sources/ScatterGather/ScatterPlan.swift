@@ -141,13 +141,14 @@ package struct ScatterPlan {
     {
         let groups = keys.map { (keys: $1, location: KeyLocation(slot: $0, database: database)) }
         var plan = Self([], .watch(groups))
-        for (keys, location) in groups {
-            var slot: [UInt8] = []
-            slot.append(littleEndian: location.slot.rawValue)
-            plan.add(
-                [Array(TransactionRequest.Name.watch.rawValue.utf8), slot] + keys, at: location)
-        }
+        for (keys, location) in groups { plan.add(watching: keys, at: location) }
         return plan
+    }
+
+    mutating func add(watching keys: [[UInt8]], at location: KeyLocation) {
+        var slot: [UInt8] = []
+        slot.append(littleEndian: location.slot.rawValue)
+        add([Array(TransactionRequest.Name.watch.rawValue.utf8), slot] + keys, at: location)
     }
 
     consuming func reusingCarrier() -> Self {

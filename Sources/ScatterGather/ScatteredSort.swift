@@ -5,16 +5,15 @@ import Sessions
 import ShardState
 import Topology
 
-/// The rounds of a read-only `SORT` whose patterns may name keys of several shards (docs/internals/spread.md). The client's node runs them.
+/// One attempt of an ``AtomicSort``: it lists the elements, fetches their weights, orders them, and fetches the values of the chosen ones.
 ///
-/// The key's shard gets the first try, which is atomic. If it refuses, this lists the elements, fetches their weights, orders them, and
-/// fetches the values of the chosen ones. That reads each key at its own moment.
-package struct ScatteredSort {
+/// Invariant: each key is watched before it is read, and the reply is used only if none has changed by the end.
+struct ScatteredSort {
     private enum Phase {
-        case trying
         case listing
         case weighing(ElementOrder)
         case fetching
+        case checking
     }
 
     /// The elements are decoded in one turn, and ordered with their weights in another.
@@ -24,10 +23,12 @@ package struct ScatteredSort {
     private static let pageByteCount = 4 << 20
     private static let workOfLookup = 2048
 
-    private let request: [UInt8]
     private let sort: PatternSort
     private let version: RESPVersion
-    private var phase = Phase.trying
+    private var phase = Phase.listing
+    private var watches = ReadWatches()
+    /// The present page's look-ups, while their keys are being watched.
+    private var awaitedLookups: [[[UInt8]]] = []
     private var elements: [[UInt8]] = []
     /// Of the phase's values, those of the present round. Each element has one value for each of the ``sources``.
     private var page = 0..<0
@@ -39,28 +40,19 @@ package struct ScatteredSort {
     /// How many keys were looked up, and the rule of the first spread one.
     private var cost: (rule: String?, keyCount: Int) = (nil, 0)
 
-    package init(_ request: borrowing Request, _ sort: PatternSort, version: RESPVersion) {
-        (self.request, self.sort, self.version) = ([UInt8](copying: request.bytes), sort, version)
-    }
+    init(_ sort: PatternSort, version: RESPVersion) { (self.sort, self.version) = (sort, version) }
 
-    package func firstRound(by rules: SpreadRules) -> ScatterPlan {
-        var round = ScatterPlan([], .same)
-        round.add(encoded: request, at: Self.location(of: sort.key, by: rules))
-        return round.reusingCarrier()
-    }
-
+    /// - Returns: `nil` if a key has changed.
     mutating func step(after replies: SubrequestReplies, _ services: inout LoopServices)
-        -> RoundStep
+        -> RoundStep?
     {
         do throws(CommandError) {
             switch phase {
-            case .trying:
-                guard replies.errors.contains(where: Self.isRefusal) else {
-                    return .answer(.same, replies)
-                }
-                return list(by: services.cluster.spreadRules)
             case .listing: try receive(listing: replies, &services)
-            case .weighing, .fetching: try receive(values: replies, &services)
+            case .weighing, .fetching:
+                guard awaitedLookups.isEmpty else { return try receive(watches: replies, services) }
+                try receive(values: replies, &services)
+            case .checking: return try ReadWatches.areUnchanged(replies) ? check(&services) : nil
             }
             return try proceed(&services)
         } catch {
@@ -68,11 +60,21 @@ package struct ScatteredSort {
         }
     }
 
+    private mutating func check(_ services: inout LoopServices) -> RoundStep {
+        phase = .checking
+        // Without look-ups, the listing was the only read.
+        if cost.keyCount > 0, let round = watches.nextChecks() { return .ask(round) }
+        if let rule = cost.rule {
+            services.executor.spreadMeter.noteRequest(
+                under: rule, keyCount: cost.keyCount, byteCount: 0)
+        }
+        return .answer(.same, SubrequestReplies(reply))
+    }
+
     // MARK: Elements
 
     /// Without a pattern for the weights, the key's shard can order the elements and apply `LIMIT`.
-    private mutating func list(by rules: SpreadRules) -> RoundStep {
-        phase = .listing
+    mutating func firstRound(_ cluster: borrowing ClusterView) -> ScatterPlan {
         let most = Self.limit.elementCount + 1
         let unsorted = ["BY", "nosort"].map { Array($0.utf8) }
         let options =
@@ -82,16 +84,18 @@ package struct ScatteredSort {
             case .lookup: unsorted + PatternSort.limit(most)
             }
         let words = [Array("SORT_RO".utf8), sort.key] + options
-        let location = Self.location(of: sort.key, by: rules)
-        return .ask(ScatterPlan(words, at: [location], .same).reusingCarrier())
+        var round = watches.round(watching: [sort.key], isEachAlone: true, cluster)
+        round.add(words, at: Self.location(of: sort.key, by: cluster.spreadRules))
+        return round
     }
 
-    private mutating func receive(
-        listing replies: SubrequestReplies, _ services: inout LoopServices
-    )
+    private mutating func receive(listing both: SubrequestReplies, _ services: inout LoopServices)
         throws(CommandError)
     {
+        let start = SubrequestReplies.end(of: both.output, at: 0)
+        let replies = SubrequestReplies(Array(both.output[start...]))
         if let error = replies.errors.first { throw CommandError(error) }
+        _ = try watches.receive(ReplyMerger.decode(Array(both.output[..<start])))
         byteCount = replies.output.count
         services.executor.workInTurn += byteCount
         guard replies.numbers[0] <= Self.limit.elementCount, byteCount <= Self.limit.byteCount
@@ -119,17 +123,31 @@ package struct ScatteredSort {
     private mutating func proceed(_ services: inout LoopServices) throws(CommandError) -> RoundStep
     {
         let lookups = nextPage(by: services.cluster.spreadRules)
-        guard lookups.isEmpty else { return .ask(round(of: lookups, services.cluster)) }
+        guard lookups.isEmpty else {
+            awaitedLookups = lookups
+            let keys = lookups.map { $0[1] }
+            return .ask(watches.round(watching: keys, isEachAlone: false, services.cluster))
+        }
         try finishPage(with: [], services)
         if case .weighing(let order) = phase {
             try beginFetching(for: try order.reply(to: sort.order, services.executor))
             return try proceed(&services)
         }
-        if let rule = cost.rule {
-            services.executor.spreadMeter.noteRequest(
-                under: rule, keyCount: cost.keyCount, byteCount: 0)
+        return check(&services)
+    }
+
+    private mutating func receive(
+        watches replies: SubrequestReplies, _ services: borrowing LoopServices
+    )
+        throws(CommandError) -> RoundStep
+    {
+        // A sharded stream counts as missing, whatever it holds.
+        let keys = try watches.receive(ReplyMerger.decode(replies.output)).filter { $0.count > 1 }
+        guard keys.isEmpty else {
+            return .ask(
+                watches.round(watching: Array(keys.joined()), isEachAlone: true, services.cluster))
         }
-        return .answer(.same, SubrequestReplies(reply))
+        return .ask(round(of: exchange(&awaitedLookups, with: []), services.cluster))
     }
 
     /// The look-ups of the next page. Without any, it is the phase's last.
@@ -237,17 +255,13 @@ package struct ScatteredSort {
                 + "Give its keys one hash tag, or remove their rule with martlet spread")
     }
 
-    private static func isRefusal(_ error: String) -> Bool {
-        error.hasPrefix("CROSSSLOT") || error == CommandError.outOfCustody.text
-    }
-
     private static func strings(in array: [UInt8]) -> [[UInt8]] {
         (ReplyMerger.decode(array)[0].elements ?? []).compactMap {
             if case .bulk(let bytes) = $0 { bytes } else { nil }
         }
     }
 
-    private static func location(of key: [UInt8], by rules: SpreadRules) -> KeyLocation {
+    static func location(of key: [UInt8], by rules: SpreadRules) -> KeyLocation {
         KeyLocation(slot: rules.slot(of: key.span), database: SpreadRules.database)
     }
 }

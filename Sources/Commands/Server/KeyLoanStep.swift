@@ -31,6 +31,8 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     case slice
     /// Keeps such a part for the `take` or `return` that follows the last one.
     case stage
+    /// Makes the leader hold back clients' writes for a given time, and is answered once the earlier ones are applied. It is never executed.
+    case fence
 
     package var name: String { "LOAN-\(rawValue.uppercased())" }
 
@@ -38,9 +40,10 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     package var isOfPart: Bool { [.prepare, .commit, .peek, .validate].contains(self) }
 
     /// Whether only the home shard's leader may send it.
-    package var isOfLeader: Bool { ![.hold, .peek, .validate].contains(self) }
+    package var isOfLeader: Bool { ![.hold, .peek, .validate, .fence].contains(self) }
 
     private var featureVersion: UInt16 {
+        if self == .fence { return FeatureVersion.writeFences }
         if isOfPart || self == .open { return FeatureVersion.shippedCommands }
         if self == .slice || self == .stage { return FeatureVersion.slicedLoans }
         return self == .handover ? FeatureVersion.windowHandover : FeatureVersion.spreadRules
@@ -49,7 +52,7 @@ package enum KeyLoanStep: String, CaseIterable, Sendable {
     package static let rows: [Command] = allCases.map { step in
         Command(
             "\(step.name) header names values", "", since: "", group: .server, complexity: "O(N)",
-            flags: [.read, .slice, .hold, .scan, .peek, .validate].contains(step)
+            flags: [.read, .slice, .hold, .scan, .peek, .validate, .fence].contains(step)
                 ? .readonly : step == .room ? [.write, .denyOOM] : .write,
             featureVersion: step.featureVersion,
             does: .server(.long), body: .script(.keyLoan(step)))

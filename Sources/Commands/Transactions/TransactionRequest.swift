@@ -116,20 +116,23 @@ package enum TransactionRequest {
         for position in 2..<2 + count {
             let word = request[position]
             guard word.count >= watchedHeaderByteCount else { throw .unreadableTransaction }
-            let place = context.locate(
-                word.extracting(watchedHeaderByteCount..<word.count), in: keyspace)
-            let wasPresent = word[8] == 1
+            let key = word.extracting(watchedHeaderByteCount..<word.count)
+            let place = context.locate(key, in: keyspace)
+            let (wasPresent, index) = (word[8] == 1, number(in: word, at: 0, as: UInt64.self))
             // Of the entry behind the last one some commands may be applied already.
             if place.isPresent != wasPresent
-                || keyspace.mayHaveChanged(
-                    at: place, after: number(in: word, at: 0, as: UInt64.self),
-                    through: context.index + 1)
+                || keyspace.mayHaveChanged(at: place, after: index, through: context.index + 1)
+                || !wasPresent && context.mayHaveForgotten(key, after: index, in: keyspace)
             {
                 reply.nullArray()
                 return true
             }
         }
         return false
+    }
+
+    package static func hasWatchedKeys(_ request: borrowing Request) -> Bool {
+        watchedCount(of: request) ?? 0 > 0
     }
 
     private static func watchedCount(of request: borrowing Request) -> Int? {
@@ -194,6 +197,19 @@ package enum TransactionRequest {
     }
 }
 
+extension ExecutionContext {
+    /// Whether `WATCH` must take an absent key for changed, because the records of removed keys don't reach back to `index`.
+    package func mayHaveForgotten(
+        _ key: Span<UInt8>, after index: UInt64, in keyspace: borrowing Keyspace
+    ) -> Bool {
+        // Only the leader votes on a shipped transaction.
+        let isLogged = isOfEntry && shipping != .trial
+        return (!isLogged || featureVersion >= FeatureVersion.exactWatches)
+            && keyspace.mayHaveForgotten(
+                key, after: index, through: self.index + 1, isLogged: isLogged)
+    }
+}
+
 // MARK: Making one
 
 extension [UInt8] {
@@ -222,6 +238,19 @@ extension [UInt8] {
         append(presence)
         append(contentsOf: key)
         append(littleEndian: lineEnd)
+    }
+
+    /// The same for each key of a `WATCH`. Its answer has one index for all keys, or one for each.
+    package mutating func append(watched keys: [[UInt8]], answer: Span<UInt8>) {
+        let sharesIndex = answer.count == 8 + keys.count
+        precondition(
+            sharesIndex || answer.count == 9 * keys.count,
+            "\(answer.count) bytes for \(keys.count) keys")
+        for (number, key) in keys.enumerated() {
+            append(
+                watched: key, presence: answer[8 + (sharesIndex ? number : 9 * number)],
+                after: answer.littleEndian(UInt64.self, at: sharesIndex ? 0 : 9 * number))
+        }
     }
 
     /// Appends the beginning of an `EXEC` for a shard: so many words of watched keys and queued commands follow.

@@ -414,7 +414,7 @@ extension LoopCore {
             let options = PatternSort(request, services.executor.table.commands[row]),
             !options.staysOnOneShard(by: rules)
         else { return nil }
-        let sort = ScatteredSort(request, options, version: services.connections[index].version)
+        let sort = AtomicSort(request, options, version: services.connections[index].version)
         let (round, retry) = (sort.firstRound(by: rules), FanOut.Retry.keyByKey(sort))
         guard let record else {
             guard services.connections[index].hasNoPendingReplies else { return .wait(.replies) }
@@ -445,10 +445,9 @@ extension LoopCore {
     /// Runs a plan as one command of a client without pending replies. The command is counted when it is answered.
     mutating func scatter(
         _ plan: consuming ScatterPlan, row: Int, retry: FanOut.Retry? = nil,
-        for client: SessionIndex,
-        now: Moment
+        for client: SessionIndex, ticket: ReplyTicket? = nil, now: Moment
     ) -> Disposition {
-        let ticket = services.connections.reserveReply(for: Requester(client))
+        let ticket = ticket ?? services.connections.reserveReply(for: Requester(client))
         let fanOut = FanOut(ticket, row: row, retry: retry)
         perform(gathers.scatter(plan, for: fanOut, now: now, using: &services), now: now)
         return services.connections[client].hasNoPendingReplies ? .accepted : .acceptedThenWait

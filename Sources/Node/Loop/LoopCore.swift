@@ -29,6 +29,7 @@ package struct LoopCore: ~Copyable {
     var staleReads = StaleReads()
     var batcher = ReadBatcher()
     var heldBatches = HeldBatches()
+    var spreadReads = SpreadReads()
     /// The shards whose leadership the sender of the present frame has confirmed.
     var votedGroups: [GroupID] = []
     private var readIndexResponder = ReadIndexResponder()
@@ -228,6 +229,7 @@ package struct LoopCore: ~Copyable {
         if !heldBatches.isEmpty {
             heldBatches.serve(&followerReads.accesses, now: now, incoming, &replicas, &services)
         }
+        if !spreadReads.isIdle { continueSpreadReads(now: now) }
         if services.cluster.finishSplits() { followShards(now: now) }
         if replicas.memory.hasNews || replicas.memory.isHalfSpent {
             replicas.continueMakingRoom(now: now, using: &services)
@@ -313,7 +315,7 @@ package struct LoopCore: ~Copyable {
     private mutating func serveFollowerReads(now: Moment) {
         takeReplicaEvents(now: now)
         while let (index, byteCount) = followerReads.resumeNext(
-            now: now, incoming, &replicas, &services)
+            now: now, incoming, &spreadReads, &replicas, &services)
         {
             let hasLaterInput = byteCount < services.connections[index].input.count
             useInput(of: index, byteLimit: byteCount, now: now)

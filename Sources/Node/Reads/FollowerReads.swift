@@ -26,11 +26,18 @@ struct FollowerReads: ~Copyable {
 
     /// Not private: Swift 6.3 would fail to link its metadata into the targets that own a ``LoopCore``.
     struct Follower {
-        /// `nil` stands for the next of ``batches``.
+        /// `nil` stands for the next of ``jobs``.
         var queue: ReadIndexQueue<Waiter?>
         /// Of the unanswered requests.
         var term = Term.zero
-        var batches = Deque<IncomingBatch>()
+        var jobs = Deque<Job>()
+    }
+
+    /// What waits for a read index besides a session's input.
+    enum Job {
+        case batch(IncomingBatch)
+        /// A number of ``SpreadReads``.
+        case spreadRead(UInt64)
     }
 
     /// How often a client's input is forwarded after a follower could serve only a part of it.
@@ -100,7 +107,17 @@ struct FollowerReads: ~Copyable {
         _ batch: IncomingBatch, to shard: ShardIndex, now: Moment, _ services: inout LoopServices
     ) {
         guard add(nil, to: shard, now: now, services) else { return batch.refuse(&services) }
-        followers[shard].batches.append(batch)
+        followers[shard].jobs.append(.batch(batch))
+    }
+
+    /// The same for one of the ``SpreadReads``. Returns whether it is kept.
+    mutating func add(
+        spreadRead number: UInt64, to shard: ShardIndex, now: Moment,
+        _ services: borrowing LoopServices
+    ) -> Bool {
+        guard add(nil, to: shard, now: now, services) else { return false }
+        followers[shard].jobs.append(.spreadRead(number))
+        return true
     }
 
     @inline(always)
@@ -155,8 +172,8 @@ struct FollowerReads: ~Copyable {
 
     /// Ends the wait of the next session. The caller executes `byteCount` bytes of its input, and then calls ``finish(_:)``.
     mutating func resumeNext(
-        now: Moment, _ incoming: borrowing IncomingFlows, _ replicas: inout Replicas,
-        _ services: inout LoopServices
+        now: Moment, _ incoming: borrowing IncomingFlows, _ spreadReads: inout SpreadReads,
+        _ replicas: inout Replicas, _ services: inout LoopServices
     ) -> (session: SessionIndex, byteCount: Int)? {
         for shard in active {
             if hasFailed(shard, now: now, replicas, services) {
@@ -164,7 +181,9 @@ struct FollowerReads: ~Copyable {
             }
             while let waiter = followers[shard].queue.takeFailed() {
                 guard let waiter else {
-                    takeBatch(of: shard, incoming)?.refuse(&services)
+                    runJob(
+                        of: shard, clock: nil, now: now, incoming, &spreadReads, &replicas,
+                        &services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -175,8 +194,9 @@ struct FollowerReads: ~Copyable {
                 let waiter = followers[shard].queue.takeCovered()
             {
                 guard let waiter else {
-                    let batch = takeBatch(of: shard, incoming)
-                    batch?.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
+                    runJob(
+                        of: shard, clock: clock, now: now, incoming, &spreadReads, &replicas,
+                        &services)
                     continue
                 }
                 guard let index = Self.session(of: waiter, services) else { continue }
@@ -197,13 +217,23 @@ struct FollowerReads: ~Copyable {
         return nil
     }
 
-    /// `nil` if its sender has restarted meanwhile.
+    /// Serves the shard's next job by the leader's `clock`, or refuses it without one.
     @inline(never)
-    private mutating func takeBatch(of shard: ShardIndex, _ incoming: borrowing IncomingFlows)
-        -> IncomingBatch?
-    {
-        let batch = followers[shard].batches.removeFirst()
-        return incoming.isCurrent(batch.sender) ? batch : nil
+    private mutating func runJob(
+        of shard: ShardIndex, clock: Int64?, now: Moment, _ incoming: borrowing IncomingFlows,
+        _ spreadReads: inout SpreadReads, _ replicas: inout Replicas, _ services: inout LoopServices
+    ) {
+        switch followers[shard].jobs.removeFirst() {
+        case .batch(let batch):
+            // Its sender may have restarted meanwhile.
+            guard incoming.isCurrent(batch.sender) else { return }
+            guard let clock else { return batch.refuse(&services) }
+            batch.serve(on: (shard, clock), &accesses, now: now, &replicas, &services)
+        case .spreadRead(let number):
+            guard let clock else { return spreadReads.fail(number) }
+            services.statistics.followerReads += 1
+            spreadReads.serve(number, on: shard, clock: clock, &accesses, replicas, &services)
+        }
     }
 
     /// Lets a session read from a follower that ``StaleReads`` has found fresh enough, until ``endStaleReads()``.

@@ -17,7 +17,7 @@ import Topology
 struct KeyBorrower {
     enum Call {
         case begin
-        case lend(UInt64, keys: [[UInt8]], homeTime: Int64)
+        case lend(UInt64, keys: [[UInt8]], owner: GroupID, homeTime: Int64)
         case roomForMove(UInt64, in: GroupID?)
         case prepare(UInt64, part: Int, SlotID, keys: NameList)
         case open(UInt64)
@@ -104,13 +104,12 @@ struct KeyBorrower {
     /// How many loans may have a slice on its way. More would lengthen the event loops' turns.
     private static let relayLimit = 2
     private static let announceMilliseconds = 250
-    /// Smaller differences between shard clocks are ignored, so that absolute deadlines normally stay exact.
-    private static let clockSlackMilliseconds: Int64 = 20
 
     let term: Term
     var wants = KeyWants()
     private(set) var mover = KeyMover()
     private var holds = LoanHolds()
+    private var clocks = OwnerClocks()
     private var rulesHeldUntil = Instant.zero
     private var loans = SortedMap<UInt64, Loan>()
     /// `nil` until `begin` is answered.
@@ -284,7 +283,7 @@ struct KeyBorrower {
             case .commit(let id, let slots) where overdue.contains(id):
                 late.append(slots.lowerBound)
                 continue
-            case .lend(let loan, let keys, _): (id, slot) = (loan, Self.slot(of: keys[0]))
+            case .lend(let loan, let keys, _, _): (id, slot) = (loan, Self.slot(of: keys[0]))
             case .prepare(let loan, _, let owner, _): (id, slot) = (loan, owner)
             default: continue
             }
@@ -384,7 +383,7 @@ struct KeyBorrower {
                 words(read([], in: id, returnsFirst: false), names: list),
             ]
             outgoing.append(
-                (steps, Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time)))
+                (steps, Self.slot(of: part[0]), lending(part, in: id, cluster)))
             loan.callCount += 1
         }
         loans[id] = loan
@@ -404,7 +403,7 @@ struct KeyBorrower {
             for part in Self.parts(of: exchange(&loan.remaining, with: []), cluster) {
                 send(
                     [read(part, in: id, returnsFirst: true)],
-                    to: Self.slot(of: part[0]), .lend(id, keys: part, homeTime: home.time))
+                    to: Self.slot(of: part[0]), lending(part, in: id, cluster))
             }
         case .lending where loan.round.hasUnsentParts:
             loan.isReadingPages = true
@@ -560,9 +559,11 @@ struct KeyBorrower {
         case .commit(let id, let slots):
             changeRound(of: id) { $0.endCommit(of: slots, isDone: bytes != nil) }
             endCall(of: id, dueAt: bytes == nil ? retryAt : now)
-        case .lend(let id, let keys, let sentAt):
+        case .lend(let id, let keys, let owner, let sentAt):
             guard loans[id]?.phase == .lending else { return }
-            receive(answers, of: keys, in: id, between: sentAt...max(sentAt, time), now: now)
+            receive(
+                answers, of: keys, from: owner, in: id, between: sentAt...max(sentAt, time),
+                now: now)
         case .roomForMove(let id, let group):
             guard loans[id]?.phase == .lending else { return }
             loans[id]?.callCount -= 1
@@ -682,7 +683,7 @@ struct KeyBorrower {
 
     /// Takes an owner's replies to `room`, `lend` and `read`, or to a later `read`.
     private mutating func receive(
-        _ answers: [Courier.Answer], of keys: [[UInt8]], in id: UInt64,
+        _ answers: [Courier.Answer], of keys: [[UInt8]], from owner: GroupID, in id: UInt64,
         between times: ClosedRange<Int64>, now: Instant
     ) {
         guard var parcel = answers.last?.bytes.flatMap({ try? KeyParcel(decoding: $0) }) else {
@@ -695,14 +696,12 @@ struct KeyBorrower {
             wants.note(error, in: id) { affected.index(of: $0.span) != nil }
         }
         // The home shard's clock is ahead by at most this, so no deadline comes early.
-        let (shift, slack) = (times.upperBound - parcel.time, Self.clockSlackMilliseconds)
-        let roundTrip = times.upperBound - times.lowerBound
-        if answers.count > 1, shift > slack, roundTrip > slack {
-            // A slow `lend` hides the difference of the clocks. A `read` alone measures it again.
-            parcel.items = []
-        }
-        for index in parcel.items.indices where shift < -slack || shift > roundTrip + slack {
-            parcel.items[index].shift = shift
+        let shift = times.upperBound - parcel.time
+        switch clocks.note(times.lowerBound - parcel.time...shift, of: owner, now: now) {
+        // A slow `lend` hides the difference of the clocks. A `read` alone measures it again.
+        case .uncertain where answers.count > 1 && parcel.hasValues: parcel.items = []
+        case .different: for index in parcel.items.indices { parcel.items[index].shift = shift }
+        case .equal, .uncertain: break
         }
         if answers.count > 1 { loans[id]?.byteCount += parcel.totalByteCount }
         if !parcel.items.isEmpty,
@@ -789,6 +788,12 @@ struct KeyBorrower {
             let target = isReturning ? Self.slot(of: key) : SpreadRules.homeSlot
             outgoing.append(([words(request, slice.bytes)], target, .relay(id)))
         }
+    }
+
+    private func lending(_ keys: [[UInt8]], in id: UInt64, _ cluster: borrowing ClusterView) -> Call
+    {
+        let owner = cluster.metadata.shard(of: Self.slot(of: keys[0])) ?? .metadata
+        return .lend(id, keys: keys, owner: owner, homeTime: home.time)
     }
 
     private func read(_ keys: [[UInt8]], in id: UInt64, returnsFirst: Bool) -> KeyLoanRequest {

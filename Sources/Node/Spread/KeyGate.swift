@@ -53,6 +53,7 @@ struct KeyGate {
     private var steps: [UnappliedStep] = []
     private var chains = RequestChains()
     private var shipping = ShippingGate()
+    private(set) var fences = WriteFences()
     private var note = Note.nothing
     private var waits = SortedMap<SessionIndex, (since: Instant, seenAt: Instant)>()
     /// The sessions in ``KeyWants``, with the home shard. A want outlives a forwarded request that timed out, and the session's next
@@ -73,6 +74,7 @@ struct KeyGate {
     ) -> Bool {
         guard !holds(session, on: shard) else { return false }
         guard database == SpreadRules.database else { return true }
+        guard !fences.holds(shard) else { return false }
         let key = request[1]
         // A long request may have to give way to a loan.
         guard Self.isCurrent(shard, replicas, services),
@@ -92,6 +94,7 @@ struct KeyGate {
     ) -> Bool {
         guard !holds(session, on: shard) else { return false }
         guard database == SpreadRules.database else { return true }
+        guard !fences.holds(shard) else { return false }
         let machine = replicas.shards[shard].ownedMachine
         guard Self.isCurrent(shard, replicas, services), machine.ledger.isEmpty,
             machine.spreadRules.version == services.cluster.spreadRules.version,
@@ -424,6 +427,12 @@ struct KeyGate {
             let isStopped = replicas.shards[shard].view.lacksRoom && machine.ledger.isEmpty
             guard borrower?.hold(loan, now: now) == true || isStopped else { return .wait }
         case .return: guard !replicas.shards[shard].hasLongSpreadRequest else { return .wait }
+        case .fence:
+            let operations = (
+                replicas.shards[shard].resolvedOperation, replicas.shards[shard].lastOperation
+            )
+            return fences.request(loan, on: shard, operations: operations, now: now)
+                ? .acknowledge : .wait
         case .open: note = .open(loan: loan.id)
         case .slice where loan.names.isEmpty:
             transfersUntil[shard] = now.advanced(milliseconds: KeyWants.transferMilliseconds.step)
@@ -524,6 +533,7 @@ struct KeyGate {
     mutating func sweep(
         now: Instant, _ replicas: borrowing Replicas, _ services: borrowing LoopServices
     ) {
+        fences.removeEnded(now: now)
         guard now >= nextSweepAt else { return }
         nextSweepAt = now.advanced(milliseconds: 1000)
         removeAppliedSteps(replicas)

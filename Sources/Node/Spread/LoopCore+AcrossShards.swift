@@ -26,7 +26,8 @@ extension LoopCore {
         if !isSharded, services.sizeError(request, row: row, isQueued: true) == nil,
             services.settings.fault != .multiKeyCommandTorn
         {
-            return runAsTransaction(request, row: row, from: index, now: now)
+            return readHere(request, row: row, from: index, now: now)
+                ?? runAsTransaction(request, row: row, from: index, now: now)
         }
         let rules = isSharded ? nil : services.cluster.spreadRules
         return scatter(
@@ -39,8 +40,46 @@ extension LoopCore {
             || services.cluster.metadata.featureVersion < FeatureVersion.shippedCommands
     }
 
-    private mutating func runAsTransaction(
+    /// - Returns: `nil` unless it is a read that this event loop's replicas can serve.
+    private mutating func readHere(
         _ request: borrowing Request, row: Int, from index: SessionIndex, now: Moment
+    ) -> Disposition? {
+        // Only leaders track keys.
+        guard !subscribers.listens(index),
+            spreadReads.begin(
+                request, row: row, of: index, now: now, &followerReads, &replicas, &services)
+        else { return nil }
+        followerReads.noteRequest(to: nil)
+        if !spreadReads.isIdle { restartFailedReads(now: now) }
+        return services.connections[index].hasNoPendingReplies ? .accepted : .acceptedThenWait
+    }
+
+    @inline(never)
+    mutating func continueSpreadReads(now: Moment) {
+        spreadReads.serveLeaders(now: now, &replicas, &services)
+        restartFailedReads(now: now)
+    }
+
+    private mutating func restartFailedReads(now: Moment) {
+        for failure in spreadReads.takeFailures() {
+            var frame = RequestFrame()
+            let bytes = failure.request
+            guard let index = services.connections.session(failure.ticket.session),
+                services.executor.parseKept(bytes.span, into: &frame) != nil
+            else { continue }
+            let disposition = runAsTransaction(
+                Request(bytes: bytes.span, frame: frame), row: failure.row, from: index,
+                ticket: failure.ticket, now: now)
+            if case .wait = disposition {
+                preconditionFailure("a read of \(frame.count) words needs several slices")
+            }
+        }
+    }
+
+    /// `ticket` is set if the reply is reserved already.
+    private mutating func runAsTransaction(
+        _ request: borrowing Request, row: Int, from index: SessionIndex,
+        ticket: ReplyTicket? = nil, now: Moment
     ) -> Disposition {
         let command = services.executor.table.rows[row]
         let isWrite = command.kind.isWrite
@@ -60,7 +99,8 @@ extension LoopCore {
         }
         let whole = MultiKeyCommand(made, read: read, mayRunBySlot: isWrite || !isTrackedAtHome)
         return scatter(
-            whole.firstRound, row: row, retry: .asTransaction(whole), for: index, now: now)
+            whole.firstRound, row: row, retry: .asTransaction(whole), for: index, ticket: ticket,
+            now: now)
     }
 
     /// Allows the commands of a transaction with spread keys to be shipped, and runs a read-only one from here.

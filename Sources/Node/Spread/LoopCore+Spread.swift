@@ -21,7 +21,9 @@ extension LoopCore {
     ) -> Disposition? {
         let (session, group) = (requester.session, replicas.shards[shard].group)
         // It would borrow its keys again and again until the pause ends.
-        if replicas.writeGate.isPaused, replicas.isStoppedByGate(request, row, on: shard, services)
+        if replicas.writeGate.isPaused
+            && replicas.isStoppedByGate(request, row, on: shard, services)
+            || keyGate.fences.holds(shard) && isFenced(row, in: location.database)
         {
             keyGate.endWant(of: session, &borrower)
             return .wait(.backlog(group))
@@ -75,6 +77,12 @@ extension LoopCore {
         }
         leaveGate(disposition, of: session, on: shard)
         return disposition
+    }
+
+    private func isFenced(_ row: Int, in database: DatabaseID) -> Bool {
+        let command = services.executor.table.rows[row]
+        return database == SpreadRules.database && command.kind(onOneShard: true).isWrite
+            && command.loanStep == nil
     }
 
     @inline(never)

@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import Primitives
 import Sessions
 import ShardState

@@ -470,7 +470,7 @@ struct EntryApplier {
                 let rules = SpreadRules(
                     text: String(decoding: [UInt8](copying: bytes), as: UTF8.self))
             else { return applying.stopBeforeUnreadable() }
-            guard machine.adopt(rules) else { break }
+            guard machine.adopt(rules, index: index) else { break }
             machine.relaySpreadCaptures(applying.context)
             // This drops the clients that are blocked on moving keys, because no write would reach them here.
             blocked.serve(

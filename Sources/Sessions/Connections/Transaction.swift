@@ -122,15 +122,7 @@ package struct Transaction: Sendable {
     ///   - answer: That of ``TransactionRequest/watch``, or that of ``SpreadWatch``, which has an index for each key.
     package mutating func watch(_ keys: [[UInt8]], at location: KeyLocation, _ answer: Span<UInt8>)
     {
-        let sharesIndex = answer.count == 8 + keys.count
-        precondition(
-            sharesIndex || answer.count == 9 * keys.count,
-            "\(answer.count) bytes for \(keys.count) keys")
-        for (number, key) in keys.enumerated() {
-            watched.append(
-                watched: key, presence: answer[8 + (sharesIndex ? number : 9 * number)],
-                after: answer.littleEndian(UInt64.self, at: sharesIndex ? 0 : 9 * number))
-        }
+        watched.append(watched: keys, answer: answer)
         watchedCount += keys.count
         add(location)
     }

@@ -154,9 +154,10 @@ package struct CommandExecutor: ~Copyable {
         machine.countRead(at: context.slot)
         do throws(CommandError) {
             if table.rows[row].coordinates { try prepare(row, request, on: machine, &context) }
-            if machine.checksOwnership {
-                try checkOwnership(row, request, on: machine, &context)
-                if row == table.row(of: .watch), context.database == .whole(0) {
+            if machine.checksOwnership { try checkOwnership(row, request, on: machine, &context) }
+            if row == table.row(of: .watch) {
+                SpreadWatch.noteAbsentKeys(of: request, on: machine, context)
+                if machine.checksOwnership, context.database == .whole(0) {
                     return try SpreadWatch.watch(request, on: machine, &context, &reply)
                 }
             }

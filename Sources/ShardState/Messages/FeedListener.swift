@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import Primitives
 
 /// The leader's end of one event loop's feed.

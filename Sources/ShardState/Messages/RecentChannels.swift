@@ -1,4 +1,5 @@
 import Commands
+import Keyspace
 import Primitives
 
 /// The channels on which entries of other nodes have published lately, as a replica knows them. Only used below

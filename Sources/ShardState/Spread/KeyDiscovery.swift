@@ -1,3 +1,4 @@
+import Keyspace
 import Primitives
 import RESP
 

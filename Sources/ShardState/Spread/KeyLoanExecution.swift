@@ -53,10 +53,12 @@ struct KeyLoanExecution {
         case .scan: return try execution.scan(&context).encoded
         case .handover: return execution.handOver(at: context.slot, now: context.now).encoded
         case .open: try execution.open(request.copy(3))
-        case .prepare, .commit, .peek, .validate: throw .syntax
+        case .prepare, .commit, .peek, .validate, .fence: throw .syntax
         }
         return []
     }
+
+    private var isExact: Bool { machine.featureVersion >= FeatureVersion.exactWatches }
 
     // MARK: Owners
 
@@ -153,21 +155,28 @@ struct KeyLoanExecution {
         // No later write gives this version, not even one of the same entry.
         let version = UInt32(truncatingIfNeeded: context.index &- 1)
         database.keyspace.version = version
+        var arrivals: [KeyArrivals.Arrival] = []
         for (key, item) in zip(loan.names, parcel.items) {
             let isHere = database.keyspace.storedVersion(at: locate(key, now: context.now)) != nil
+            let atOwner = ForeignVersion(version: item.version, index: parcel.index)
             if !item.value.isEmpty {
                 let staged = item.isSliced ? machine.ledger.staged.remove(key) : nil
                 store(item, staged, as: key, sentAt: parcel.time, now: context.now)
+            } else if item.wasWritten, !isHere, isExact {
+                database.keyspace.noteWrite(ofAbsent: locate(key, now: context.now))
+                arrivals.append(KeyArrivals.Arrival(key: key, version: version, origin: atOwner))
             }
             machine.ledger.take(
                 key.span,
                 KeyLedger.Borrowed(
                     loan: loan.id, source: !item.value.isEmpty ? .owner : isHere ? .home : .neither,
-                    atOwner: ForeignVersion(version: item.version, index: parcel.index),
-                    version: version,
+                    atOwner: atOwner, version: version,
                     shift: item.shift, hasBlockedClients: item.hasBlockedClients,
                     origin: item.origin))
             machine.measureCopy(of: key)
+        }
+        if !arrivals.isEmpty {
+            machine.ledger.arrivals.add(arrivals, last: index, now: context.now)
         }
     }
 
@@ -339,8 +348,8 @@ struct KeyLoanExecution {
                     place.isPresent || machine.wasWrittenInLoan(absent: place, record, last: index)
             }
             guard let version = database.keyspace.storedVersion(at: place) else {
-                parcel.items[position].version =
-                    database.keyspace.lastVersion(ofAbsent: place) ?? 0
+                parcel.items[position].version = database.keyspace.versionBound(
+                    ofAbsent: key.span, at: place)
                 continue
             }
             parcel.items[position].version = version
@@ -354,7 +363,36 @@ struct KeyLoanExecution {
                 database.keyspace.noteUse(at: place, time: context.present, seed: context.seed)
             }
         }
+        for position in parcel.items.indices where isExact && parcel.items[position].value.isEmpty {
+            addWatchRecord(of: loan.names[position], to: &parcel.items[position], now: context.now)
+        }
         return parcel
+    }
+
+    /// Gives the item of a key without a value what a `WATCH` needs on the other shard.
+    private func addWatchRecord(of key: [UInt8], to item: inout KeyParcel.Item, now: Int64) {
+        let place = locate(key, now: now)
+        guard machine.isHome else {
+            if belongsHome(key) {
+                item.wasWritten = database.keyspace.handOverWatch(of: key.span)
+            } else if let version = database.keyspace.lastVersion(ofAbsent: place) {
+                item.origin = origin(of: key, version: version)
+            }
+            return
+        }
+        guard let record = machine.ledger.record(of: key.span), record.loan == loan.id,
+            record.source != .owner
+        else { return }
+        if record.state == .stays {
+            // The owner judges the watches that began before the move.
+            item.wasWritten =
+                place.isPresent || machine.wasWrittenInLoan(absent: place, record, last: index)
+            item.isUnchanged = !item.wasWritten
+        } else if database.keyspace.handOverWatch(of: key.span) {
+            let version = database.keyspace.versionBound(ofAbsent: key.span, at: place)
+            (item.isUnchanged, item.wasWritten) = (false, true)
+            item.origin = ForeignVersion(version: version, index: index)
+        }
     }
 
     private func origin(of key: [UInt8], version: UInt32) -> ForeignVersion? {
@@ -408,13 +446,23 @@ struct KeyLoanExecution {
         guard loan.number < ReplicatedState.drainCursor else { return listing }
         var segment = Int(loan.number & 0xFFFF_FFFF)
         let end = min(1 << bits, segment + 128)
-        while segment < end, listing.items.count < 1024 {
-
+        func leaves(_ key: Span<UInt8>) -> Bool {
+            let placement = rules.placement(of: key)
+            return if case .moving = placement { !slots.serves(placement.destination) } else {
+                false
+            }
+        }
+        for key in loan.number == 0 && isExact ? database.keyspace.watchedKeys : []
+        where leaves(key.span) && database.keyspace.storedVersion(at: locate(key, now: .min)) == nil
+        {
+            let members = KeyFamily.members(
+                of: key, includingDeadLetters: KeyFamily.isDeadLetters(key))
+            listing.items += members.map { ($0, 0) }
+        }
+        let itemLimit = listing.items.count + 1024
+        while segment < end, listing.items.count < itemLimit {
             database.keyspace.forEachEntry(inSegment: segment, bits: bits) { key in
-                let placement = rules.placement(of: key)
-                return if case .moving = placement { !slots.serves(placement.destination) } else {
-                    false
-                }
+                leaves(key)
             } _: { key, byteCount, isStream in
                 let name = [UInt8](copying: key)
                 for member in KeyFamily.members(

@@ -30,10 +30,10 @@ package struct KeyLoanRequest {
     }
 
     package let step: KeyLoanStep
-    /// The loan; for `void` the last one so far, for `hold` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,
+    /// The loan; for `void` the last one so far, for `hold` and `fence` a number that is unique to the holder, for `handover` a script time, for `room` the bytes to be stored,
     /// and for `validate` the ``PartVotes/storedCount``.
     package var id: UInt64
-    /// For `hold`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read` and `slice`: ``ReadTerms``.
+    /// For `hold` and `fence`: milliseconds, or 0 to end it. For `scan`: the cursor. For `read` and `slice`: ``ReadTerms``.
     /// For `room` before a move: a slot of the source, plus 1. For `handover`: a fencing token.
     /// For `commit`: the oldest loan that may still be prepared. For `validate`: the ``PartVotes/index``.
     package var number: UInt64

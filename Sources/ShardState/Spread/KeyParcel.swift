@@ -15,7 +15,8 @@ package struct KeyParcel {
         package var isSliced = false
         /// Whether clients are blocked on the key at its owner.
         var hasBlockedClients = false
-        /// From the home shard: `false` if the key has only expired or been removed there.
+        /// From the home shard: `false` if the key has only expired or been removed there. For an absent key that is moving, it also asks
+        /// the receiver for a record, by which a `WATCH` from before the move is judged.
         var wasWritten = false
         /// The value's version on the home shard, if it is moving away from there or recently has.
         var origin: ForeignVersion?
@@ -37,6 +38,8 @@ package struct KeyParcel {
     package internal(set) var totalByteCount = 0
     var captures: [CaptureHandover] = []
     package var items: [Item] = []
+
+    package var hasValues: Bool { items.contains { !$0.value.isEmpty } }
 
     package init(unchangedCount: Int = 0) {
         items = Array(repeating: Item(isUnchanged: true), count: unchangedCount)

@@ -58,11 +58,9 @@ struct PartExecution {
         }
         guard let transactions = try? ShippedTransaction.all(in: payload) else { throw .syntax }
         if step == .peek {
-            // Other shards may not be flushed yet. Only the home shard knows whether the flush still has its hold.
-            // A snapshot doesn't record a flush, so one may have come just before it.
-            let flushedAt = max(database.keyspace.flushedAt, database.keyspace.snapshotTime)
-            let holdEnd = flushedAt + Int64(KeyLoanRequest.flushHoldMilliseconds)
-            guard context.present >= holdEnd else { throw .loanRefusal("has just been flushed") }
+            guard !machine.mayBeInFlush(at: context.present) else {
+                throw .loanRefusal("has just been flushed")
+            }
             guard machine.featureVersion >= FeatureVersion.removedKeys else {
                 throw .loanRefusal("has an older feature version")
             }

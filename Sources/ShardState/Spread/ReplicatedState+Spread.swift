@@ -39,9 +39,14 @@ extension ReplicatedState {
         }
     }
 
-    /// Applies logged rules, and returns whether they were new.
-    package func adopt(_ rules: SpreadRules) -> Bool {
+    /// Applies the rules of the entry `index`, and returns whether they were new.
+    package func adopt(_ rules: SpreadRules, index: LogIndex) -> Bool {
         guard rules.version > spreadRules.version else { return false }
+        if featureVersion >= FeatureVersion.exactWatches {
+            numberedDatabases[0].keyspace.removed.noteRules(
+                version: UInt32(truncatingIfNeeded: index.rawValue),
+                replacesGoal: spreadRules.version > 0 && rules.goal != spreadRules.goal)
+        }
         spreadRules = rules
         // A client may have cached a key, or its absence, that another shard will change.
         invalidateCaches(of: SpreadRules.database)
@@ -61,11 +66,34 @@ extension ReplicatedState {
     func wasWrittenInLoan(
         absent place: borrowing Place, _ record: KeyLedger.Borrowed, last: UInt64
     ) -> Bool {
-        guard let version = numberedDatabases[0].keyspace.lastVersion(ofAbsent: place) else {
-            return false
+        let (database, next) = (numberedDatabases[0], UInt32(truncatingIfNeeded: last &+ 1))
+        let age = next &- record.version
+        if featureVersion >= FeatureVersion.exactWatches,
+            database.keyspace.hasForgottenRemovals(
+                after: last &+ 1 &- UInt64(age), through: last + 1)
+        {
+            return true
         }
-        let next = UInt32(truncatingIfNeeded: last &+ 1)
-        return next &- version < next &- record.version
+        return database.keyspace.lastVersion(ofAbsent: place).map { next &- $0 < age } ?? false
+    }
+
+    /// A key of database 0 as it is now, and the size of its value if that is a string or a document.
+    package func mark(ofSpread key: Span<UInt8>, now: Int64) -> (mark: KeyMark, byteCount: Int) {
+        let database = numberedDatabases[0]
+        let place = database.keyspace.locate(key, now: now)
+        let hasValue = place.type == .string || place.type == .json
+        return (
+            database.keyspace.mark(at: place),
+            hasValue ? database.keyspace.transferredByteCount(at: place) : 0
+        )
+    }
+
+    /// Whether database 0 has just been flushed here, and perhaps not yet on other shards. Only the home shard knows whether the flush
+    /// still has its hold. A snapshot doesn't record a flush, so one may have come just before it.
+    package func mayBeInFlush(at time: Int64) -> Bool {
+        let database = numberedDatabases[0]
+        let flushedAt = max(database.keyspace.flushedAt, database.keyspace.snapshotTime)
+        return time < flushedAt + Int64(KeyLoanRequest.flushHoldMilliseconds)
     }
 
     /// To be called when database 0 was built from a snapshot or a split.

@@ -25,7 +25,7 @@ package struct SplitCommand {
     let homeShare: [UInt8]
 
     /// The command with only some of its keys. Each begins `wordCount` words, and the words from `sharedStart` on are kept.
-    static func share(
+    package static func share(
         of command: borrowing Request, keys: [Int], wordCount: Int, sharedStart: Int
     ) -> [UInt8] {
         var bytes: [UInt8] = []
@@ -66,6 +66,13 @@ package struct SplitCommand {
         guard end < command.bytes.count, !reply.isDiscarding, !reply.isError else { return }
         let own = reply.takeReply()
         reply.raw(merged([UInt8](copying: command.bytes.extracting(end...)), with: own))
+    }
+
+    /// The whole command's reply from those to the shares of all its keys; `nil` if one has failed.
+    package static func merged(_ replies: [[UInt8]], by splitting: Splitting) -> [UInt8]? {
+        let parts = replies.indices.map { UInt16?(UInt16($0)) }
+        return Self(splitting: splitting, parts: parts, homeShare: [])
+            .results { replies[Int($0)] }.map { merged($0, with: []) }
     }
 
     /// The whole command's reply. `own` is that of the home shard's share, or empty.

@@ -107,16 +107,104 @@ package enum SpreadWatch {
         _ key: Span<UInt8>, at place: borrowing Place, _ presence: Presence, after index: UInt64,
         on machine: ReplicatedState, _ context: borrowing ExecutionContext
     ) -> Bool {
-        let database = machine.numberedDatabases[0]
-        if presence == .absentAtOwner, let record = machine.ledger.record(of: key) {
+        let (database, last) = (machine.numberedDatabases[0], context.index)
+        let record = machine.ledger.record(of: key)
+        if presence == .absentAtOwner, let record {
             return record.atOwner.mayHaveChanged(after: index)
-                || machine.wasWrittenInLoan(absent: place, record, last: context.index)
+                || machine.wasWrittenInLoan(absent: place, record, last: last)
         }
-        let isOwnLog =
-            presence == .absentAtHome ? machine.isHome : machine.slots.serves(SlotID(key: key))
-        // An absent key takes no version along when it moves.
-        return isOwnLog
-            && database.keyspace.mayHaveChanged(at: place, after: index, through: context.index + 1)
+        let isExact = machine.featureVersion >= FeatureVersion.exactWatches
+        if isOfOwnLog(key, presence, on: machine)
+            || !isExact && presence == .absentAtHome && machine.isHome
+        {
+            return database.keyspace.mayHaveChanged(at: place, after: index, through: last + 1)
+                || context.mayHaveForgotten(key, after: index, in: database.keyspace)
+        }
+        guard isExact else { return false }
+        // The key has moved, and has left a record at its destination if the watch was known.
+        if let record, case .spread = machine.spreadRules.placement(of: key) {
+            return record.origin?.mayHaveChanged(after: index) != false
+                || machine.wasWrittenInLoan(absent: place, record, last: last)
+        }
+        let origin = database.keyspace.lastVersion(ofAbsent: place).flatMap {
+            machine.ledger.arrivals.origin(of: key, version: $0, last: last)
+        }
+        return origin?.mayHaveChanged(after: index) ?? true
+    }
+
+    /// Whether this shard's log has the index of an absent key's watch, and every write of the key since.
+    private static func isOfOwnLog(
+        _ key: Span<UInt8>, _ presence: Presence, on machine: ReplicatedState
+    ) -> Bool {
+        guard presence == .absentAtHome else { return machine.slots.serves(SlotID(key: key)) }
+        guard machine.isHome, case .spread(let slot) = machine.spreadRules.placement(of: key) else {
+            return machine.isHome
+        }
+        return machine.slots.serves(slot)
+    }
+
+    // MARK: The leader's watched keys
+
+    /// Lists the absent keys of a `WATCH` whose answer refers to this shard's log.
+    @inline(never)
+    static func noteAbsentKeys(
+        of request: borrowing Request, on machine: ReplicatedState,
+        _ context: borrowing ExecutionContext
+    ) {
+        let (now, database) = (context.now, context.database)
+        let hasRules = machine.checksOwnership && database == SpreadRules.database
+        for position in 2..<request.count {
+            let key = request[position]
+            if hasRules, case .spread(let slot) = machine.spreadRules.placement(of: key),
+                !machine.slots.serves(slot)
+            {
+                continue
+            }
+            machine.withKeyspace(of: database) { keyspace in
+                let place = keyspace.locate(key, now: now)
+                if !place.isPresent { keyspace.noteWatch(ofAbsent: key, at: place) }
+            }
+        }
+    }
+
+    /// A copy of an `EXEC` in which the watches that only this leader can vouch for begin at `applied`, its last applied entry.
+    ///
+    /// - Returns: `nil` if there are none.
+    @inline(never)
+    package static func renewingWatches(
+        of request: borrowing Request, on machine: ReplicatedState, in database: DatabaseID,
+        applied: UInt64, now: Int64
+    ) -> [UInt8]? {
+        var renewed: [UInt8]?
+        let hasRules = machine.checksOwnership && database == SpreadRules.database
+        for position in 2..<(TransactionRequest.queued(in: request)?.lowerBound ?? 2) {
+            let word = request[position]
+            guard word.count >= TransactionRequest.watchedHeaderByteCount,
+                let presence = Presence(rawValue: word[8]),
+                presence == .absentAtHome || presence == .absentAtOwner,
+                case let index = word.littleEndian(UInt64.self, at: 0), index < applied
+            else { continue }
+            let key = word.extracting(droppingFirst: TransactionRequest.watchedHeaderByteCount)
+            var isVouchedFor = false
+            machine.withKeyspace(of: database) { keyspace in
+                guard keyspace.hasForgottenRemovals(after: index, through: applied + 1),
+                    !hasRules || isOfOwnLog(key, presence, on: machine)
+                else { return }
+                let place = keyspace.locate(key, now: now)
+                isVouchedFor =
+                    !place.isPresent
+                    && !keyspace.mayHaveChanged(at: place, after: index, through: applied + 1)
+                    && !keyspace.mayHaveForgotten(
+                        key, after: index, through: applied + 1, isLogged: false)
+            }
+            guard isVouchedFor else { continue }
+            var (bytes, number) = (renewed.take() ?? [UInt8](copying: request.bytes), [UInt8]())
+            number.append(littleEndian: applied)
+            let start = Int(request.arguments[position].offset)
+            bytes.replaceSubrange(start..<start + number.count, with: number)
+            renewed = bytes
+        }
+        return renewed
     }
 
     private static func ownersRecord(of key: Span<UInt8>, _ machine: ReplicatedState) -> KeyLedger

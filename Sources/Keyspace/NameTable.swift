@@ -1,4 +1,3 @@
-import Keyspace
 import Primitives
 
 /// A map from names, such as those of channels, that is asked without a copy of the name. Its order depends on nothing but
@@ -86,7 +85,7 @@ package struct NameTable<Value> {
     }
 
     private static func hash(of name: Span<UInt8>) -> UInt64 {
-        BlockedClientQueue.hash(of: name, in: .sharded)
+        Entry.hash(of: name, secret: UInt64(DatabaseID.sharded.rawValue))
     }
 
     private func first(for hash: UInt64) -> Int {
