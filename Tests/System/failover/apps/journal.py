@@ -1,7 +1,9 @@
 """What the applications share: the server's address, the producer's loop, and a journal file that is independent of the server.
 
 Its lines are `accepted 7` (the producer's call for job or message 7 returned), `raised 7`, `hung 7` (it timed out) and `ran 7`
-(a worker executed or received it). `refused 7` precedes `raised 7` if the error was OOM. Jobs hang while the file `hold` exists."""
+(a worker executed or received it). `refused 7` precedes `raised 7` if the error was OOM. `dead 7` means that the library has given up on a
+failing job, and has stored it or told the application. Jobs hang while the file `hold` exists.
+If there is a FIFO `requests`, the producer enqueues one job for each byte from it."""
 import asyncio
 import base64
 import itertools
@@ -11,7 +13,7 @@ import pathlib
 import re
 import time
 import traceback
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
 import redis
 
@@ -28,6 +30,15 @@ HANG_SECONDS = 30
 PROBE = -1
 # If set, a job is its number followed by this many random characters, which RQ can't compress much.
 JOB_BYTES = int(os.environ.get("FAILOVER_JOB_BYTES", "0"))
+# If set, these replace the library's default key prefix and queue name.
+PREFIX = os.environ.get("FAILOVER_PREFIX", "")
+QUEUE = os.environ.get("FAILOVER_QUEUE", "")
+# If set, jobs are due after this many seconds. Only some applications support it.
+DELAY = int(os.environ.get("FAILOVER_DELAY", "0"))
+# Whether every job raises. Libraries with a retry schedule then retry it once, so that it is dead within seconds.
+FAILS = bool(os.environ.get("FAILOVER_FAILS"))
+# Whether a spread rule may cover the library's keys.
+IS_SPREAD = bool(os.environ.get("FAILOVER_SPREAD"))
 
 
 def master(package=redis, **options):
@@ -42,7 +53,23 @@ def note(event, number):
 def work(number):
     while (FOLDER / "hold").exists():
         time.sleep(0.05)
-    note("ran", str(number).partition(" ")[0])
+    note("ran", number_of(number))
+    if FAILS:
+        raise RuntimeError(f"job {number_of(number)} failed")
+
+
+def number_of(job: object) -> str:
+    return str(job).partition(" ")[0]
+
+
+def audit(dead_jobs: Callable[[], Iterable[object]]) -> None:
+    """Keeps noting the jobs that appear where the library stores its failures."""
+    seen: set[str] = set()
+    while True:
+        for number in set(map(number_of, dead_jobs())) - seen:
+            seen.add(number)
+            note("dead", number)
+        time.sleep(1)
 
 
 def payload(number):
@@ -50,8 +77,9 @@ def payload(number):
 
 
 def produce(enqueue):
-    for number in itertools.count():
-        if (FOLDER / "stop").exists():
+    requests = os.open(FOLDER / "requests", os.O_RDONLY) if (FOLDER / "requests").exists() else None
+    for number in itertools.count(int(os.environ.get("FAILOVER_FIRST_JOB", "0"))):
+        if (FOLDER / "stop").exists() or (requests is not None and not os.read(requests, 1)):
             return
         try:
             enqueue(payload(number))

@@ -1,8 +1,14 @@
+import os
+
 import journal
 import redis
-import rq
 
-queue = rq.Queue(connection=redis.Redis.from_url(journal.URL) if journal.URL else journal.master())
+if journal.PREFIX:
+    # RQ reads this when it is imported.
+    os.environ["RQ_KEY_PREFIX"] = journal.PREFIX
+import rq  # noqa: E402
+
+queue = rq.Queue(journal.QUEUE or "default", connection=redis.Redis.from_url(journal.URL) if journal.URL else journal.master())
 
 
 def worker():
@@ -11,3 +17,7 @@ def worker():
 
 def producer():
     journal.produce(lambda number: queue.enqueue(journal.work, number))
+
+
+def auditor() -> None:
+    journal.audit(lambda: [job.args[0] for job in rq.job.Job.fetch_many(queue.failed_job_registry.get_job_ids(cleanup=False), queue.connection) if job])
