@@ -20,7 +20,8 @@ def parse(description: str | None) -> argparse.Namespace:
     parser.add_argument("--entry", nargs="+", choices=("leader", "follower", "proxy"),
                         help="where clients connect (default: depends on the trial; reconnects always uses all nodes)")
     parser.add_argument("--maxmemory", type=positive, metavar="MIB", help="the memory limit (default: 8 for backlog, 256 for clients)")
-    parser.add_argument("--spread", nargs="*", metavar="PREFIX", help="spread these keys in backlog and clients (default: the trial's own)")
+    parser.add_argument("--spread", nargs="*", metavar="PREFIX",
+                        help="spread these keys in backlog and clients, or all for '*' (default: the trial's own)")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting for all nodes; may be repeated")
     for module in MODULES:
         module.add_options(parser)
