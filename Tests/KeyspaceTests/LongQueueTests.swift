@@ -29,6 +29,18 @@ extension Keyspace {
         }
     }
 
+    @Test("is a sorted set only if its scores are times", arguments: [5, 1_800_000_000.0])
+    func sortedSet(score: Double) {
+        var keyspace = Keyspace(hashSecret: 7, isWhole: true)
+        var place = keyspace.locate(jobs.span, now: 0)
+        for number in UInt8(0)..<128 {
+            let member = [number]
+            keyspace.setScore(score, former: nil, of: member.span, in: jobs.span, at: &place)
+        }
+        expect(keyspace.hasBacklog, equals: score > 5)
+        expect(!keyspace.queueSize(of: jobs.span, featureVersion: 16, now: 0).isLongQueue)
+    }
+
     @Test("may be a few large jobs") func largeJobs() {
         var keyspace = Keyspace(hashSecret: 7, isWhole: true)
         keyspace.push(3, byteCount: 300_000)

@@ -156,6 +156,39 @@ import Testing
             !database.hasChanged("never", after: early), "a burst must abort no other transaction")
     }
 
+    @Test func onlyTheLeaderThatSawAWatchRulesOutAForgottenWrite() {
+        var database = Database()
+        for name in ["untouched", "written0"] {
+            database.step(name) { $0.noteWatch(ofAbsent: $1.span, at: $2) }
+        }
+        let watched = database.index
+        database.churn("written", count: 1)
+        database.churn("burst", count: 2 * RemovedKeys.keptCount)
+        func isInDoubt(_ name: String, isLogged: Bool = false) -> Bool {
+            let key = Array(name.utf8)
+            return database.keyspace.mayHaveForgotten(
+                key.span, after: watched, through: database.index + 1, isLogged: isLogged)
+        }
+        expect(
+            ["untouched", "written0", "unlisted"].map { isInDoubt($0) },
+            equals: [false, true, true])
+        expect(isInDoubt("untouched", isLogged: true))
+    }
+
+    @Test func aSecondChangeOfTheRulesEndsTheWatchesFromBeforeTheEndOfTheFirst() {
+        var database = Database()
+        func adopt(replacesGoal: Bool) -> UInt64 {
+            database.step("") { keyspace, _, _ in
+                keyspace.removed.noteRules(version: keyspace.version, replacesGoal: replacesGoal)
+            }
+            return database.index
+        }
+        let watches = [adopt(replacesGoal: false), adopt(replacesGoal: false)]
+        expect(watches.map { database.hasChanged("key", after: $0) }, equals: [false, false])
+        _ = adopt(replacesGoal: true)
+        expect(watches.map { database.hasChanged("key", after: $0) }, equals: [true, false])
+    }
+
     @Test func aDecodedRecordContinuesLikeTheOriginal() throws {
         var original = Database()
         var copy = Database()

@@ -486,7 +486,8 @@ private final class Cache {
             .ask(.whole(3), byteCount: 77, index: LogIndex(9)), .obtainable(5), .want(1 << 30),
             .consent(EvictionConsent(EvictionRules(.allKeysLFU))),
             .uses(.sharded, turnaround: 800, endsRound: true, records: Array(1...24)),
-            .queueReserve(QueueReserve.Room(forOthers: 3, forWorkers: 1 << 33)),
+            .queueReserve(QueueReserve.Room(inFirstHalf: 3, inWhole: 1 << 33)),
+            .queueReserve(QueueReserve.Room(inFirstHalf: 0, inWhole: 5, isOpen: false)),
         ]
         let eviction = Eviction(
             [KeyPrint(rawValue: 0x0102)],

@@ -19,19 +19,25 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         return reserve
     }
 
+    private let firstHalf = ReserveClaim(.firstHalf)
+    private let share = ReserveClaim(.share)
+    private let whole = ReserveClaim(.whole)
+
     @Test("opens only with a backlog and a limit, and grows with the limit") func opening() {
         var reserve = QueueReserve()
         reserve.measure(limit: 1600, used: 1000, hasBacklog: false, now: at(0))
-        expect(reserve.room(used: 1000), equals: Room())
+        let claims = [ReserveClaim(.whole, needsBacklog: true), whole]
+        expect(claims.map { reserve.room(used: 1000).free(for: $0, taken: 0) }, equals: [0, 1400])
         expect(!opened(limit: 0).isOpen)
         let sizes = [4 << 20, 64 << 20, 1 << 30].map { opened(limit: $0).byteCount }
         expect(sizes, equals: [2 << 20, 8 << 20, 64 << 20])
     }
 
-    @Test("gives workers all of it, other writes half, and producers nothing") func rooms() {
-        let claims: [ReserveClaim] = [.producer, .other, .worker]
-        let rooms = [1600, 2100, 2500].map { used in claims.map { opened().room(used: used)[$0] } }
-        expect(rooms, equals: [[0, 400, 800], [0, 0, 300], [0, 0, 0]])
+    @Test("gives its second half to keys that have taken less than is free") func rooms() {
+        let rooms = [1600, 2100, 2500].map { used in
+            [firstHalf, share, whole].map { opened().room(used: used).free(for: $0, taken: 200) }
+        }
+        expect(rooms, equals: [[400, 600, 800], [0, 100, 300], [0, 0, 0]])
     }
 
     @Test("outlasts the backlog by a minute, unless memory is free or unlimited") func grace() {
@@ -52,26 +58,28 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
     @Test("of peers is spent until their next report, and a silent peer has none") func spending() {
         var peers = PeerReserves()
         let nodes = [NodeID(1), NodeID(2)]
-        peers.note(Room(forOthers: 10, forWorkers: 100), of: nodes[0], now: at(0))
-        expect(peers.room(for: .worker, on: nodes) == (0, 0))
-        peers.note(Room(forOthers: 50, forWorkers: 140), of: nodes[1], now: at(0))
-        expect(peers.room(for: .other, on: nodes) == (10, 10))
+        peers.note(Room(inFirstHalf: 10, inWhole: 100), of: nodes[0], now: at(0))
+        expect(peers.room(for: whole, taken: 0, on: nodes) == (0, 0))
+        peers.note(Room(inFirstHalf: 50, inWhole: 140), of: nodes[1], now: at(0))
+        expect(peers.room(for: firstHalf, taken: 0, on: nodes) == (10, 10))
         peers.spend(30, on: nodes)
         peers.spend(60, on: [nodes[1]])
-        expect(peers.room(for: .worker, on: nodes) == (100, 50))
-        peers.note(Room(forWorkers: 90), of: nodes[1], now: at(50))
-        expect(peers.room(for: .worker, on: nodes) == (90, 70))
+        expect(peers.room(for: whole, taken: 0, on: nodes) == (100, 50))
+        peers.note(Room(inWhole: 90), of: nodes[1], now: at(50))
+        expect(peers.room(for: whole, taken: 0, on: nodes) == (90, 70))
     }
 
     @Test("of a peer ends with an empty or outdated report") func outdated() {
         var peers = PeerReserves()
-        peers.note(Room(forWorkers: 100), of: NodeID(1), now: at(0))
-        peers.note(Room(forWorkers: 100), of: NodeID(2), now: at(1))
+        peers.note(Room(inWhole: 100), of: NodeID(1), now: at(0))
+        peers.note(Room(inWhole: 100), of: NodeID(2), now: at(1))
         peers.removeOutdated(now: at(3001))
-        let left = [NodeID(1), NodeID(2)].map { peers.room(for: .worker, on: [$0]).left }
+        let left = [NodeID(1), NodeID(2)].map { peers.room(for: whole, taken: 0, on: [$0]).left }
         expect(left, equals: [0, 100])
+        peers.note(Room(inWhole: 100, isOpen: false), of: NodeID(2), now: at(3001))
+        expect(!peers.isAnyOpen && !peers.isEmpty)
         peers.note(Room(), of: NodeID(2), now: at(3001))
-        expect(!peers.isAnyOpen)
+        expect(peers.isEmpty)
     }
 
     @Test("is reported at each change, and at intervals while in use") func dueReports() {
@@ -95,7 +103,9 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
                 let bytes = [UInt8](resp([name, "key"]).utf8)
                 let row = try require(executor.parseKept(bytes.span, into: &frame))
                 let sizes = [before, after].map {
-                    QueueSize(count: $0, isLongQueue: $0 >= 128, isStream: name.hasPrefix("X"))
+                    QueueSize(
+                        count: $0, isLongQueue: $0 >= 128,
+                        type: name.hasPrefix("X") ? .stream : .list)
                 }
                 tally.record(executor.table.rows[row], before: [sizes[0]], after: [sizes[1]])
             }
@@ -128,22 +138,63 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         expect(terms.memory, equals: .full)
     }
 
-    @Test("admits one push for each pop, up to 16, and a scheduler's for a second") func credit() {
+    @Test("admits one push for each job: up to 16 of single pops, and all of a batch") func credit()
+    {
         var credit = RequeueCredit()
-        func pushCount(at now: Instant) -> Int {
-            (0..<100).count { _ in
-                guard credit.allowsPush(toLongQueue: true, now: now) else { return false }
-                credit.notePush(toLongQueue: true, now: now)
+        func pushCount() -> Int {
+            (0..<200).count { _ in
+                guard credit.allows(.longQueue) else { return false }
+                credit.spend(.longQueue, now: at(0))
                 return true
             }
         }
-        expect(pushCount(at: at(0)), equals: 0)
-        for _ in 0..<20 { credit.notePop() }
-        expect(pushCount(at: at(0)), equals: 16)
-        credit.notePop()
-        credit.noteScheduledJobs(now: at(0))
-        expect(pushCount(at: at(999)), equals: 100)
-        expect(pushCount(at: at(1000)), equals: 1)
+        expect(pushCount(), equals: 0)
+        for _ in 0..<20 { credit.noteTaken(1, now: at(0)) }
+        expect([0, 18, 20].map(credit.unknownCount), equals: [16, 2, 0])
+        expect(pushCount(), equals: 16)
+        credit.noteTaken(100, now: at(0))
+        credit.noteTaken(1, now: at(0))
+        expect(pushCount(), equals: 100)
+        expect([9999, 10_000].map { credit.isRecent(now: at($0)) }, equals: [true, false])
+    }
+
+    @Test(
+        "counts the jobs in a reply",
+        arguments: [
+            ("LPOP k", "$3\r\n$\r\n\r\n", 1), ("LPOP k", "$-1\r\n", 0),
+            ("LPOP k 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n", 2), ("ZREM k a b c", ":3\r\n", 3),
+            ("ZPOPMIN k", "*2\r\n$1\r\na\r\n$1\r\n1\r\n", 1),
+            ("ZPOPMIN k", "*2\r\n$1\r\na\r\n,1\r\n", 1),
+            ("LMPOP 1 k LEFT", "*2\r\n$1\r\nk\r\n*1\r\n$1\r\na\r\n", 1),
+            ("GETDEL k", "$1\r\na\r\n", 0), ("HDEL k a", ":1\r\n", 0), ("LPOP k", "-ERR no\r\n", 0),
+        ])
+    func takenJobs(command: String, reply: String, count: Int) throws {
+        let executor = CommandExecutor(ComponentRig.settings(), seed: 1)
+        let bytes = [UInt8](resp(command.split(separator: " ").map(String.init)).utf8)
+        let answer = Array(reply.utf8)
+        var frame = RequestFrame()
+        let row = try require(executor.parseKept(bytes.span, into: &frame))
+        let taken = executor.takenJobCount(
+            by: row, Request(bytes: bytes.span, frame: frame), reply: answer.span, scripts: [])
+        expect(taken, equals: count)
+    }
+
+    @Test("is reported to the home shard key by key, or else counts as used up") func reports() {
+        let reports = [true, false].map {
+            ReserveReport(
+                .init(isPresent: true, isLongQueue: $0), hasBacklog: $0, hasFirstHalf: false,
+                hasShare: !$0)
+        }
+        let text = ReserveReport.error(.outOfMemory, with: reports).text
+        let (cause, read) = ReserveReport.read(text, keyCount: 2)
+        expect(cause, equals: .outOfMemory)
+        expect(read.map(\.standing.isLongQueue), equals: [true, false])
+        let claims = [firstHalf, share, whole, ReserveClaim(.whole, needsBacklog: true)]
+        expect(
+            read.map { claims.map($0.admits) },
+            equals: [[false, false, true, true], [false, true, true, false]])
+        let usedUp = ReserveReport.read(CommandError.outOfMemory.text, keyCount: 1).reports
+        expect(usedUp.map { $0.admits(whole) }, equals: [false])
     }
 
     @Test("memory is released once, 10 seconds after a large backlog has drained") func drain() {

@@ -23,8 +23,10 @@ ENQUEUE = "redis.call('HSET', KEYS[2], 'job', ARGV[1]) return redis.call('LPUSH'
 # Like Dramatiq's, it writes before it shows that it is a worker's.
 FETCH = "redis.call('SET', KEYS[2], ARGV[1]) return redis.call('RPOP', KEYS[1])"
 REQUEUE = "for i = 1, ARGV[2] do redis.call('LPUSH', KEYS[1], ARGV[1]) end redis.call('RPOP', KEYS[1]) return 1"
-LIBRARY_KEYS = ("unacked", "unacked_index", "_kombu.binding.celery", "celery-task-meta-1", "rq:worker:1", "bull:jobs:1",
-                "dramatiq:__heartbeats__", "huey.results.jobs", "arq:in-progress:1")
+# Like Sidekiq's and Huey's.
+TAKE_DUE = "local due = redis.call('ZRANGE', KEYS[1], 0, -1) redis.call('ZREMRANGEBYRANK', KEYS[1], 0, -1) return due"
+SET = "return redis.call('SET', KEYS[1], ARGV[1])"
+DUE_TIME = 1_800_000_000
 
 
 def is_error(reply):
@@ -51,7 +53,13 @@ def session():
 
 
 def bookkeeping():
-    return "HSET", "unacked", next(NUMBERS), JOB
+    return "HSET", "running", next(NUMBERS), JOB
+
+
+def transaction(client, *commands):
+    client.ok("MULTI")
+    assert [client.ask(*words) for words in commands] == ["QUEUED"] * len(commands)
+    return client.ask("EXEC")
 
 
 def fill(client, write, level, gauge="used_memory"):
@@ -161,7 +169,7 @@ def client(nodes):
         yield client
 
 
-def test_no_reserve_without_a_long_queue():
+def test_without_a_long_queue_only_jobs_that_move_use_the_reserve():
     # A new node, because a reserve outlasts its queue.
     with limited_cluster(1) as nodes, connect(nodes, 1) as client:
         accepted(client, "LPUSH", "short", *range(127))
@@ -171,8 +179,22 @@ def test_no_reserve_without_a_long_queue():
         fill(client, session, LIMIT)
         configure(nodes, "maxmemory", LIMIT - SLACK)
         for words in (session(), push("short"), bookkeeping(), ("LOCK.ACQUIRE", "lock", "owner", "PX", 1000),
-                      ("LMOVE", "short", "active", "RIGHT", "LEFT"), ("EVAL", FETCH, 2, "short", "heartbeat", JOB)):
+                      ("EVAL", FETCH, 2, "short", "heartbeat", JOB)):
             refused(client, *words)
+        accepted(client, "XGROUP", "CREATE", "new", "workers", 0, "MKSTREAM")
+        accepted(client, "LMOVE", "short", "active", "RIGHT", "LEFT")
+
+
+def test_without_a_long_queue_a_popped_job_may_be_pushed(nodes, client):
+    accepted(client, "RPUSH", "later", "first", "second")
+    fill(client, session, LIMIT)
+    configure(nodes, "maxmemory", LIMIT - SLACK)
+    refused(client, "RPUSH", "ready", "new")
+    accepted(client, "RPUSH", "ready", accepted(client, "LPOP", "later"))
+    job = accepted(client, "LPOP", "later")
+    assert transaction(client, ("SADD", "known", "ready"), ("RPUSH", "ready", job)) == [1, 2]
+    with connect(nodes, follower_of(nodes)) as other:
+        refused(other, "RPUSH", "ready", "new")
 
 
 @pytest.mark.parametrize("entry", ["leader", "follower", "proxy"])
@@ -193,38 +215,43 @@ def test_each_class_of_writes_has_its_limit(nodes, entry):
         fill(client, session, LIMIT + RESERVE // 2)
         exceed(client, bookkeeping)
         refused(client, *session())
-        refused(other, *session())
-        for key in LIBRARY_KEYS:
-            accepted(client, "HSET", key, "field", "value")
-        for key in ("retry", "dead"):
-            accepted(client, "ZADD", key, 1, JOB)
-        assert accepted(client, "EVAL", FETCH, 2, "jobs", "heartbeat", "now") == JOB
+        refused(client, "EVAL", SET, 1, *session()[1:])
+        check_others_go_on(other)
+        accepted(client, "ZADD", "failed", DUE_TIME, JOB)
+        assert accepted(client, "EVAL", FETCH, 2, "jobs", "session:heartbeat", "now") == JOB
         assert accepted(client, "BRPOPLPUSH", "jobs", "taken", 1) == JOB
-        refused(client, "EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, "cache", JOB)
 
-        fill(client, bookkeeping, LIMIT + RESERVE)
-        client.ask("DEL", "unacked")
+        # No prefix takes more than it leaves.
+        fill(client, bookkeeping, LIMIT + 3 * RESERVE // 4)
+        accepted(client, "SET", "result", JOB)
+        client.ask("DEL", "running")
         wait_until(lambda: not is_error(client.ask(*bookkeeping())), 5, "workers have room again")
         check_drains(client, count - 2)
 
 
-@pytest.mark.parametrize("key", ["rq:queue:default", "huey.redis.jobs"])
-def test_a_library_name_does_not_admit_producers(client, key):
-    fill_queue(client, key)
-    refused(client, "RPUSH", key, JOB)
+def test_records_that_are_removed_again_use_up_no_share(client):
+    fill_queue(client)
+    fill(client, session, LIMIT + RESERVE // 2)
+    exceed(client, lambda: ("SET", f"other:{next(NUMBERS)}", JOB))
+    for number in range(2 * RESERVE // len(JOB)):
+        wait_until(lambda number=number: not is_error(client.ask("HSET", "running", number, JOB)), 2, "a worker records its job")
+        assert client.ask("HDEL", "running", number) == 1
 
 
-@pytest.mark.parametrize("key", ["schedule", "bull:jobs:delayed", "bull:jobs:prioritized", "rq:scheduled:default", "arq:queue"])
-def test_a_sorted_set_of_jobs_is_a_queue(client, key):
+def test_a_sorted_set_of_jobs_is_a_backlog(client):
     def schedule():
         # Until its next count, a node judges a write by its size, and such a member takes 1.4 times its own. Naming it twice
         # keeps a burst from passing the limit by an amount that depends on the machine's speed.
         number = next(NUMBERS)
-        return "ZADD", key, *(number, f"{number}{JOB}") * 2
+        return "ZADD", "postponed", *(DUE_TIME + number, f"{number}{JOB}") * 2
 
-    fill(client, schedule, LIMIT)
+    fill(client, schedule, LIMIT + RESERVE // 2)
     exceed(client)
     refused(client, *schedule())
+    refused(client, "EVAL", "return redis.call('ZADD', KEYS[1], 1, 'id')", 1, "postponed")
+    check_others_go_on(client)
+    accepted(client, "XGROUP", "CREATE", "ready", "workers", 0, "MKSTREAM")
+    accepted(client, "XADD", "ready", "*", "job", accepted(client, "ZPOPMIN", "postponed")[0])
 
 
 def test_a_few_large_jobs_are_a_long_queue(client):
@@ -253,35 +280,31 @@ def test_a_queue_counts_while_it_is_short_and_after_it_is_empty():
         accepted(client, "LPUSH", "jobs", *range(128))
         fill(client, session, LIMIT + RESERVE // 2)
         for count in (127, 1):
-            assert len(client.ask("RPOP", "jobs", count)) == count
+            with connect(nodes, 1) as worker:
+                assert len(worker.ask("RPOP", "jobs", count)) == count
             nodes.wait_reported()
             exceed(client, bookkeeping)
+            client.ask("DEL", "running")
 
 
 def test_a_transaction_is_judged_at_exec(client):
     count = fill_queue(client)
-
-    def transaction(*commands):
-        client.ok("MULTI")
-        assert [client.ask(*words) for words in commands] == ["QUEUED"] * len(commands)
-        return client.ask("EXEC")
-
-    reply = transaction(("HSET", "rq:job:1", "data", JOB), push())
+    reply = transaction(client, ("HSET", "rq:job:1", "data", JOB), push())
     assert str(reply).startswith("-OOM"), reply
     assert (client.ask("EXISTS", "rq:job:1"), client.ask("LLEN", "jobs")) == (0, count)
     # Rolling back only the script would leave the marker without its job.
-    reply = transaction(("SET", "enqueued", 1), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
+    reply = transaction(client, ("SET", "enqueued", 1), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
     assert str(reply).startswith("-OOM") and client.ask("EXISTS", "enqueued") == 0, reply
-    reply = transaction(("ONCE", "job:1", "PX", 60_000), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
+    reply = transaction(client, ("ONCE", "job:1", "PX", 60_000), ("EVAL", ENQUEUE, 2, "jobs", "bull:jobs:1", JOB))
     assert str(reply).startswith("-OOM") and client.ask("EXISTS", "job:1") == 0, reply
-    assert transaction(session(), ("INCR", "visits")) == ["OK", 1]
+    assert transaction(client, session(), ("INCR", "visits")) == ["OK", 1]
     # As taskiq's worker does after each batch.
-    locked = ("SET", "lock", "token", "NX"), ("EVAL", "redis.call('INCR', 'runs') return redis.call('DEL', KEYS[1])", 1, "lock")
-    assert transaction(*locked) == ["OK", 1]
+    locked = ("SET", "session:lock", "token", "NX"), ("EVAL", "redis.call('INCR', 'runs') return redis.call('DEL', KEYS[1])", 1, "session:lock")
+    assert transaction(client, *locked) == ["OK", 1]
     fill(client, session, LIMIT + RESERVE // 2)
     exceed(client, bookkeeping)
-    assert str(transaction(*locked)).startswith("-OOM")
-    assert transaction(("ZADD", "unacked_index", 1, "tag"), bookkeeping()) == [1, 1]
+    assert str(transaction(client, *locked)).startswith("-OOM")
+    assert transaction(client, ("ZADD", "started", 1, "tag"), bookkeeping()) == [1, 1]
 
 
 @pytest.mark.parametrize("has_backlog", [False, True])
@@ -325,25 +348,38 @@ def test_a_script_may_add_only_what_it_removes(nodes, client):
     assert client.ask("LRANGE", "jobs", 0, -1) == [JOB] * count
     accepted(client, "EVAL", REQUEUE, 1, "jobs", "once", 1)
     assert (client.ask("LLEN", "jobs"), client.ask("LINDEX", "jobs", 0)) == (count, "once")
-    accepted(client, "EVAL", "return redis.call('SET', KEYS[1], ARGV[1])", 1, "cache", JOB)
+    accepted(client, "EVAL", SET, 1, "cache", JOB)
     check_replicas_are_equal(nodes)
+
+
+def check_schedulers(nodes, client, schedule, queue):
+    """Each way to take three due jobs earns three pushes to a full queue."""
+    due = ["a", "b", "c"]
+    for take in (lambda scheduler: scheduler.ask("ZREM", schedule, *due), lambda scheduler: scheduler.ask("EVAL", TAKE_DUE, 1, schedule),
+                 lambda scheduler: transaction(scheduler, ("ZRANGE", schedule, 0, -1), ("ZREMRANGEBYRANK", schedule, 0, -1))):
+        for number in (1, 2, 3):
+            accepted(client, "ZADD", schedule, *(word for job in due for word in (DUE_TIME, job)))
+            with connect(nodes, number) as scheduler:
+                assert not is_error(take(scheduler))
+                accepted(scheduler, "LPUSH", queue, "a")
+                assert not is_error(transaction(scheduler, ("SADD", "known", queue), ("LPUSH", queue, "b")))
+                accepted(scheduler, "LPUSH", queue, "c")
+                refused(scheduler, "LPUSH", queue, "new")
 
 
 def test_a_scheduler_may_push_what_it_has_just_taken(nodes, client):
     fill_queue(client)
-    script = "return redis.call('ZREM', KEYS[1], ARGV[1])"
-    for key, words in (("schedule", ["ZREM"]), ("retry", ["EVAL", script, 1]), ("huey.schedule.jobs", ["EVAL", script, 1])):
-        with connect(nodes, follower_of(nodes)) as scheduler:
-            def promote():
-                accepted(client, "ZADD", key, 1, "due")
-                assert accepted(scheduler, *words, key, "due") == 1
-                return not is_error(scheduler.ask("LPUSH", "jobs", "due"))
+    check_schedulers(nodes, client, "postponed", "jobs")
 
-            # Repeated, in case the machine stalls between the two requests.
-            wait_until(promote, 2, f"a job of {key} is pushed")
-            refused(client, *push())
-            if key == "schedule":
-                wait_until(lambda: str(scheduler.ask("LPUSH", "jobs", "late")).startswith("-OOM"), 3, "the exemption ends")
+
+def test_scripts_that_hand_out_no_job_earn_no_push(client):
+    fill_queue(client)
+    accepted(client, "SET", "visitor", "name")
+    accepted(client, "EVAL", "redis.call('EXPIRE', KEYS[1], 60) return redis.call('GET', KEYS[1])", 1, "visitor")
+    window = "redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, ARGV[1]) redis.call('ZADD', KEYS[1], ARGV[1], ARGV[1]) return 'allowed'"
+    for time in (1, 2):
+        accepted(client, "EVAL", window, 1, "requests", time)
+    refused(client, *push())
 
 
 @pytest.mark.parametrize("queue", ["jobs", "short"])
@@ -445,4 +481,29 @@ def test_spread_keys_share_the_reserve():
         assert client.ask("EXISTS", "bull:jobs:1") == 0
         assert accepted(client, "EVAL", FETCH, 2, "jobs", "heartbeat", "now") == JOB
         check_drains(client, count - 1)
+        check_replicas_are_equal(nodes)
+
+
+def test_transactions_across_shards_follow_the_same_rules():
+    with limited_cluster() as nodes, connect(nodes, follower_of(nodes)) as client:
+        spread(nodes, "--add", "*")
+
+        def enqueue():
+            number = next(NUMBERS)
+            return transaction(client, ("HSET", f"job:{number}", "data", JOB), ("RPUSH", "jobs", number))
+
+        wait_until(lambda: any(is_error(enqueue()) for _ in range(400)) and client.info("used_memory") > LIMIT - SLACK, 10, "it is full")
+        assert client.info("used_memory") < LIMIT + SLACK
+        exceed(client)
+        count = client.ask("LLEN", "jobs")
+        assert "OOM" in enqueue() and client.ask("LLEN", "jobs") == count
+        for schedule in ("postponed", "delayed", "waiting"):
+            check_schedulers(nodes, client, schedule, "jobs")
+
+        while not is_error(client.ask(*session())):
+            assert client.info("used_memory") < LIMIT + 3 * RESERVE // 4
+        with connect(nodes, leader_of(nodes)) as worker:
+            assert transaction(worker, ("HSET", "worker", "birth", 1), ("SADD", "workers", "me"), ("ZADD", "started", 1, "a")) == [1, 1, 1]
+            assert transaction(worker, ("ZREM", "started", "a"), ("RPUSH", "jobs", "a"))[0] == 1
+            accepted(worker, "LMOVE", "jobs", "taken", "LEFT", "RIGHT")
         check_replicas_are_equal(nodes)

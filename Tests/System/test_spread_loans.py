@@ -196,19 +196,28 @@ def test_watch_outlasts_a_move_and_still_sees_writes(nodes, client, written):
             assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*-" if written else b"*1"}
 
 
-def test_a_move_aborts_no_watcher_of_a_key_that_stays_missing(nodes, client):
+@pytest.mark.parametrize("written", [None, "before", "after"])
+def test_a_move_aborts_the_watcher_of_a_missing_key_only_if_it_was_written(nodes, client, written):
     names = [f"new:{number}" for number in range(8)]
-    for change in ("--add", "--remove") * 2:
+
+    def visit():
         client.mset(dict.fromkeys(names, 1))
         client.delete(*names)
+
+    for change in ("--add", "--remove") * (1 if written else 2):
+        visit()
         with contextlib.ExitStack() as stack:
             watchers = []
             for name, other in itertools.product(names, ("home", A)):
                 watchers.append(stack.enter_context(raw(nodes, len(watchers) % 3 + 1)))
                 for words in (("WATCH", name), ("MULTI",), ("INCR", other)):
                     watchers[-1].run(*words)
+            if written == "before":
+                visit()
             spread(nodes, change, "new:")
-            assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*1"}
+            if written == "after":
+                visit()
+            assert {watcher.run("EXEC")[:2] for watcher in watchers} == {b"*-" if written else b"*1"}
 
 
 def test_a_move_aborts_no_transaction_of_a_key_with_one_writer(nodes, client):

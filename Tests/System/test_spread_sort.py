@@ -92,6 +92,30 @@ def test_an_object_mapper_orders_its_models_while_others_are_created(nodes, clie
             assert found == sorted(found) and found[-100:] == list(range(-99, 1))
 
 
+@pytest.mark.parametrize("is_transaction", [True, False])
+def test_it_sees_one_moment_while_elements_and_values_change(nodes, client, is_transaction):
+    client.rpush("ids", *range(20))
+    client.mset({f"cache:{number}": number for number in range(20)})
+    writer = client_of(nodes, 3)
+    numbers = itertools.count(20)
+
+    def rotate(_):
+        # A listed element always has its value.
+        number = next(numbers)
+        steps = writer.pipeline() if is_transaction else writer
+        steps.set(f"cache:{number}", number)
+        steps.rpush("ids", number)
+        steps.lpop("ids")
+        steps.delete(f"cache:{number - 20}")
+        if is_transaction:
+            steps.execute()
+
+    with load(rotate, 1):
+        for _ in range(60):
+            found = client.sort("ids", by="cache:*", get=["#", "cache:*"], groups=True)
+            assert len(found) in (20, 21) and all(element == value for element, value in found), found
+
+
 def test_it_counts_as_one_command_and_not_as_a_refusal(nodes, client):
     client.rpush("ids", *range(200))
     client.config_resetstat()

@@ -1,5 +1,6 @@
 """Transactions across shards whose commands run at their keys' owners."""
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import threading
@@ -201,12 +202,18 @@ def test_watch_notices_a_missing_key_that_is_created_and_deleted_again(nodes, cl
             assert watcher.run("EXEC")[:2] == (b"*-" if visited == key else b"*1"), commands
 
 
-def test_a_burst_of_other_keys_aborts_no_watcher(client):
-    with client.pipeline() as pipeline:
-        pipeline.watch("job")
-        client.eval("for i = 1, 70000 do redis.call('SET', 'brief' .. i, 1) redis.call('DEL', 'brief' .. i) end", 0)
-        pipeline.multi()
-        assert pipeline.set("job", 1).execute() == [True]
+@pytest.mark.parametrize("prefix", ["brief", f"cache:{{{A}}}"])
+def test_a_burst_of_other_keys_aborts_no_watcher_and_hides_no_write(nodes, client, prefix):
+    with contextlib.ExitStack() as stack:
+        watchers = []
+        for name, commands in itertools.product(("written", "untouched"), WATCHING_TRANSACTIONS):
+            watchers.append(stack.enter_context(raw(nodes, 2)))
+            for words in [("WATCH", prefix + name), ("MULTI",), *commands]:
+                watchers[-1].run(*words)
+        client.set(prefix + "written", 1)
+        client.delete(prefix + "written")
+        client.eval("for i = 1, 70000 do redis.call('SET', KEYS[1] .. i, 1) redis.call('DEL', KEYS[1] .. i) end", 1, prefix)
+        assert [watcher.run("EXEC")[:2] for watcher in watchers] == [b"*-"] * 4 + [b"*1"] * 4
 
 
 def test_a_refusal_names_every_rule_that_causes_it(nodes, client):

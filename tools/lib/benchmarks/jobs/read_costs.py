@@ -14,15 +14,19 @@ from ..load_generator import KEYS, VALUE_BYTES
 from ..options import Options
 from ..rounds import Result, alternating, progress
 from .builds import start
+from .multi_key import COMMANDS
 from .proxy_reads import microseconds
+from .thread_scaling import loop_times
 
 ROW = "read-costs"
 ROWS = (ROW,)
 CLIENTS = 48
+ROLES = ("leader", "follower")
 LONE = {"GET": ("GET", "key:0"), "empty poll": ("EVAL", "return redis.call('lpop', KEYS[1])", 1, "jobs")}
 # Requests for each of --seconds, by pipeline depth.
 RATES = {1: 50_000, 16: 500_000}
 LONE_RATE = 5000
+MULTI_KEY_RATE = 5000
 
 Measure = Callable[[harness.LocalCluster, int], float]
 
@@ -43,18 +47,28 @@ def cpu_time(load: list[object], count: int, nodes: harness.LocalCluster, port: 
     return sum(microseconds([node["pid"] for node in nodes.nodes], count, [*load, "--port", port]))
 
 
+def multi_key_time(command: str, count: int, keys: int, nodes: harness.LocalCluster, port: int) -> float:
+    """The same for a command of ten keys."""
+    before = [loop_times(node["pid"]) for node in nodes.nodes]
+    subprocess.run(["redis-benchmark", *map(str, ("-p", port, "-c", CLIENTS, "-n", count, "-r", keys)), command, *COMMANDS[command]],
+                   check=True, capture_output=True)
+    spent = (loop_times(node["pid"]) - start for node, start in zip(nodes.nodes, before, strict=True))
+    return sum(sum(times.values()) for times in spent) / 1000 / count
+
+
 def port_of(nodes: harness.LocalCluster, role: str) -> int:
     leader = leader_of(nodes)
     return int(nodes.nodes[(leader - 1 if role == "leader" else leader) % 3]["plain_port"])
 
 
 def compare(name: str, measure: Measure, sides: dict[str, harness.LocalCluster], options: Options) -> Iterator[Result]:
-    for role in ("leader", "follower"):
-        rounds: dict[str, list[float]] = {side: [] for side in sides}
-        for number in range(options.rounds):
-            for side in alternating(sides, number):
-                rounds[side].append(measure(sides[side], port_of(sides[side], role)))
-        case: Result = {"name": name, "role": role, **rounds}
+    """Each round measures all roles and sides, so that any two of them can be compared."""
+    rounds: dict[tuple[str, str], list[float]] = {(role, side): [] for role in ROLES for side in sides}
+    for number in range(options.rounds):
+        for role, side in alternating(rounds, number):
+            rounds[role, side].append(measure(sides[side], port_of(sides[side], role)))
+    for role in ROLES:
+        case: Result = {"name": name, "role": role, **{side: rounds[role, side] for side in sides}}
         progress("   " + " | ".join(cells(case)))
         yield case
 
@@ -79,6 +93,9 @@ def run(options: Options) -> Iterator[Result]:
             for pipeline, rate in RATES.items():
                 load = [*reads, "--no-fill", "--clients", CLIENTS, "--pipeline", pipeline]
                 cases += compare(f"CPU time per GET, pipeline {pipeline}{rule}", functools.partial(cpu_time, load, int(rate * seconds)), sides, options)
+        for command in COMMANDS:
+            measure = functools.partial(multi_key_time, command, int(MULTI_KEY_RATE * seconds), 1000 if options.quick else 10_000)
+            cases += compare(f"CPU time per {command} of ten spread keys", measure, sides, options)
     yield {"row": ROW, "other": str(other), "cases": cases}
 
 
