@@ -37,16 +37,16 @@ extension Keyspace {
     ///
     /// - Parameter isLogged: Whether all replicas must give the same answer. Otherwise this replica's ``WatchedKeys`` can rule it out.
     package func mayHaveForgotten(
-        _ key: Span<UInt8>, after index: UInt64, through last: UInt64, isLogged: Bool
+        _ place: borrowing Place, after index: UInt64, through last: UInt64, isLogged: Bool
     ) -> Bool {
         guard hasForgottenRemovals(after: index, through: last) else { return false }
-        guard !isLogged, let watch = removed.watched[key] else { return true }
+        guard !isLogged, let watch = removed.watched[place.hash] else { return true }
         return watch.floor.map { Entry.mayHaveChanged($0, after: index, through: last) } ?? false
     }
 
     /// A version that no write of an absent key is later than, as far as this replica knows; 0 without one.
-    package func versionBound(ofAbsent key: Span<UInt8>, at place: borrowing Place) -> UInt32 {
-        let floor = removed.watched[key].map(\.floor) ?? removed.trimFloor
+    package func versionBound(ofAbsent place: borrowing Place) -> UInt32 {
+        let floor = removed.watched[place.hash].map(\.floor) ?? removed.trimFloor
         return removed.later(lastVersion(ofAbsent: place), or: floor) ?? 0
     }
 
@@ -58,9 +58,16 @@ extension Keyspace {
     /// Those keys, unless they have been handed over.
     package var watchedKeys: [[UInt8]] { removed.watched.keys }
 
-    /// Returns whether the key is one of the ``watchedKeys``, and takes it off that list.
-    package mutating func handOverWatch(of key: Span<UInt8>) -> Bool {
-        removed.watched.handOver(key)
+    /// Whether the key is one of the ``watchedKeys``.
+    package func isWatched(_ place: borrowing Place) -> Bool {
+        removed.watched[place.hash]?.isHandedOver == false
+    }
+
+    /// Takes a key off the ``watchedKeys``, because its next shard has a record of it.
+    package mutating func noteHandover(of place: borrowing Place) {
+        if !removed.watched.isEmpty {
+            removed.watched.update(place.hash) { $0.isHandedOver = true }
+        }
     }
 
     /// What differs after any write, removal or expiry of the key in a later entry.

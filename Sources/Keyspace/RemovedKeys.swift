@@ -64,7 +64,11 @@ package struct RemovedKeys {
 
     @inline(never)
     private mutating func record(_ hash: UInt64, version: UInt32) {
-        if let floor = trimFloor ?? flushFloor, age(of: version) >= age(of: floor) { return }
+        if let floor = trimFloor ?? flushFloor, age(of: version) >= age(of: floor) {
+            guard !watched.isEmpty, let watch = watched[hash] else { return }
+            let raised = later(version, than: watch.floor)
+            return watched.update(hash) { $0.floor = raised }
+        }
         // A lock that is taken again and again needs only one record.
         if !heads.isEmpty, case let head = Int(heads[Self.bucket(of: hash)]), head >= 0,
             records[head].hash == hash
@@ -137,7 +141,7 @@ package struct RemovedKeys {
             }
         }
         var keys = exchange(&watched, with: WatchedKeys())
-        keys.raiseFloors { later(latestVersion(of: $0.hash), or: $0.floor) }
+        keys.updateAll { $0.floor = later(latestVersion(of: $0.hash), or: $0.floor) }
         watched = keys
         let all = exchange(&records, with: [])
         (trimFloor, heads) = (later(lastChange &+ 1 &- low, than: trimFloor), [])

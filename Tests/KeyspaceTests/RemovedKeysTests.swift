@@ -158,20 +158,23 @@ import Testing
 
     @Test func onlyTheLeaderThatSawAWatchRulesOutAForgottenWrite() {
         var database = Database()
-        for name in ["untouched", "written0"] {
+        for name in ["untouched", "written0", "outlasting"] {
             database.step(name) { $0.noteWatch(ofAbsent: $1.span, at: $2) }
         }
         let watched = database.index
         database.churn("written", count: 1)
+        database.set("outlasting")
         database.churn("burst", count: 2 * RemovedKeys.keptCount)
+        database.remove("outlasting")
         func isInDoubt(_ name: String, isLogged: Bool = false) -> Bool {
             let key = Array(name.utf8)
             return database.keyspace.mayHaveForgotten(
-                key.span, after: watched, through: database.index + 1, isLogged: isLogged)
+                database.keyspace.locate(key.span, now: 200), after: watched,
+                through: database.index + 1, isLogged: isLogged)
         }
         expect(
-            ["untouched", "written0", "unlisted"].map { isInDoubt($0) },
-            equals: [false, true, true])
+            ["untouched", "written0", "outlasting", "unlisted"].map { isInDoubt($0) },
+            equals: [false, true, true, true])
         expect(isInDoubt("untouched", isLogged: true))
     }
 

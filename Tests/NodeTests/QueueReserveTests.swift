@@ -166,6 +166,7 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
             ("ZPOPMIN k", "*2\r\n$1\r\na\r\n$1\r\n1\r\n", 1),
             ("ZPOPMIN k", "*2\r\n$1\r\na\r\n,1\r\n", 1),
             ("LMPOP 1 k LEFT", "*2\r\n$1\r\nk\r\n*1\r\n$1\r\na\r\n", 1),
+            ("LPOP k", "=27\r\ntxt:\r\n$9223372036854775807\r\n\r\n", 0),
             ("GETDEL k", "$1\r\na\r\n", 0), ("HDEL k a", ":1\r\n", 0), ("LPOP k", "-ERR no\r\n", 0),
         ])
     func takenJobs(command: String, reply: String, count: Int) throws {

@@ -352,8 +352,8 @@ def test_a_script_may_add_only_what_it_removes(nodes, client):
     check_replicas_are_equal(nodes)
 
 
-def check_schedulers(nodes, client, schedule, queue):
-    """Each way to take three due jobs earns three pushes to a full queue."""
+def check_schedulers(nodes, client, schedule, queue, spare=0):
+    """Each way to take three due jobs earns three pushes to a full queue. `spare` of them are left if another shard admits some."""
     due = ["a", "b", "c"]
     for take in (lambda scheduler: scheduler.ask("ZREM", schedule, *due), lambda scheduler: scheduler.ask("EVAL", TAKE_DUE, 1, schedule),
                  lambda scheduler: transaction(scheduler, ("ZRANGE", schedule, 0, -1), ("ZREMRANGEBYRANK", schedule, 0, -1))):
@@ -364,6 +364,8 @@ def check_schedulers(nodes, client, schedule, queue):
                 accepted(scheduler, "LPUSH", queue, "a")
                 assert not is_error(transaction(scheduler, ("SADD", "known", queue), ("LPUSH", queue, "b")))
                 accepted(scheduler, "LPUSH", queue, "c")
+                for _ in range(spare):
+                    scheduler.ask("LPUSH", queue, "spare")
                 refused(scheduler, "LPUSH", queue, "new")
 
 
@@ -498,7 +500,7 @@ def test_transactions_across_shards_follow_the_same_rules():
         count = client.ask("LLEN", "jobs")
         assert "OOM" in enqueue() and client.ask("LLEN", "jobs") == count
         for schedule in ("postponed", "delayed", "waiting"):
-            check_schedulers(nodes, client, schedule, "jobs")
+            check_schedulers(nodes, client, schedule, "jobs", spare=1)
 
         while not is_error(client.ask(*session())):
             assert client.info("used_memory") < LIMIT + 3 * RESERVE // 4

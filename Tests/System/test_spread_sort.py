@@ -92,6 +92,17 @@ def test_an_object_mapper_orders_its_models_while_others_are_created(nodes, clie
             assert found == sorted(found) and found[-100:] == list(range(-99, 1))
 
 
+def test_it_counts_as_one_command_and_not_as_a_refusal(nodes, client):
+    client.rpush("ids", *range(200))
+    client.config_resetstat()
+    before = {name: metric(nodes, name) for name in ("atomic_keys", "refusals")}
+    assert client.sort("ids", by="cache:*", get="cache:*") == [None] * 200
+    wait_until(lambda: metric(nodes, "atomic_keys") == before["atomic_keys"] + 400, 30, "its look-ups are counted")
+    assert metric(nodes, "refusals") == before["refusals"]
+    statistics = client.info("commandstats")
+    assert [statistics.get(f"cmdstat_{name}", {}).get("calls", 0) for name in ("sort", "sort_ro", "mget")] == [1, 0, 0]
+
+
 @pytest.mark.parametrize("is_transaction", [True, False])
 def test_it_sees_one_moment_while_elements_and_values_change(nodes, client, is_transaction):
     client.rpush("ids", *range(20))
@@ -114,17 +125,6 @@ def test_it_sees_one_moment_while_elements_and_values_change(nodes, client, is_t
         for _ in range(60):
             found = client.sort("ids", by="cache:*", get=["#", "cache:*"], groups=True)
             assert len(found) in (20, 21) and all(element == value for element, value in found), found
-
-
-def test_it_counts_as_one_command_and_not_as_a_refusal(nodes, client):
-    client.rpush("ids", *range(200))
-    client.config_resetstat()
-    before = {name: metric(nodes, name) for name in ("atomic_keys", "refusals")}
-    assert client.sort("ids", by="cache:*", get="cache:*") == [None] * 200
-    wait_until(lambda: metric(nodes, "atomic_keys") == before["atomic_keys"] + 400, 30, "its look-ups are counted")
-    assert metric(nodes, "refusals") == before["refusals"]
-    statistics = client.info("commandstats")
-    assert [statistics.get(f"cmdstat_{name}", {}).get("calls", 0) for name in ("sort", "sort_ro", "mget")] == [1, 0, 0]
 
 
 def test_it_is_refused_where_it_must_be_atomic(client):

@@ -116,13 +116,13 @@ package enum TransactionRequest {
         for position in 2..<2 + count {
             let word = request[position]
             guard word.count >= watchedHeaderByteCount else { throw .unreadableTransaction }
-            let key = word.extracting(watchedHeaderByteCount..<word.count)
-            let place = context.locate(key, in: keyspace)
+            let place = context.locate(
+                word.extracting(watchedHeaderByteCount..<word.count), in: keyspace)
             let (wasPresent, index) = (word[8] == 1, number(in: word, at: 0, as: UInt64.self))
             // Of the entry behind the last one some commands may be applied already.
             if place.isPresent != wasPresent
                 || keyspace.mayHaveChanged(at: place, after: index, through: context.index + 1)
-                || !wasPresent && context.mayHaveForgotten(key, after: index, in: keyspace)
+                || !wasPresent && context.mayHaveForgotten(place, after: index, in: keyspace)
             {
                 reply.nullArray()
                 return true
@@ -200,13 +200,13 @@ package enum TransactionRequest {
 extension ExecutionContext {
     /// Whether `WATCH` must take an absent key for changed, because the records of removed keys don't reach back to `index`.
     package func mayHaveForgotten(
-        _ key: Span<UInt8>, after index: UInt64, in keyspace: borrowing Keyspace
+        _ place: borrowing Place, after index: UInt64, in keyspace: borrowing Keyspace
     ) -> Bool {
-        // Only the leader votes on a shipped transaction.
-        let isLogged = isOfEntry && shipping != .trial
+        // Only the leader answers a read, or votes on a shipped transaction.
+        let isLogged = isOfEntry && !isBound && shipping != .trial
         return (!isLogged || featureVersion >= FeatureVersion.exactWatches)
             && keyspace.mayHaveForgotten(
-                key, after: index, through: self.index + 1, isLogged: isLogged)
+                place, after: index, through: self.index + 1, isLogged: isLogged)
     }
 }
 

@@ -37,9 +37,9 @@ extension CommandExecutor {
         var (offset, count) = (0, 0)
         while offset < reply.count {
             let (first, (number, end)) = (reply[offset], header(of: reply, at: offset))
-            let isString = first == UInt8(ascii: "$")
-            if first == UInt8(ascii: type), !isString || number >= 0 { count += 1 }
-            offset = isString && number >= 0 ? end + number + 2 : end
+            let hasBody = "$=!".utf8.contains(first) && number >= 0
+            if first == UInt8(ascii: type), hasBody || type != "$" { count += 1 }
+            offset = hasBody ? end + min(number, reply.count) + 2 : end
         }
         return count
     }

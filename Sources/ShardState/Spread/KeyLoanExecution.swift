@@ -83,6 +83,10 @@ struct KeyLoanExecution {
         where machine.ledger.isLent(key.span, for: loan.id) {
             let staged = item.isSliced ? machine.ledger.staged.remove(key) : nil
             release(key)
+            // A loan that was never taken comes back without the home shard's index.
+            if parcel.index > 0, belongsHome(key) {
+                database.keyspace.noteHandover(of: locate(key, now: context.now))
+            }
             if item.isUnchanged { continue }
             // An arrival must differ from a write of this entry, such as that of a client it wakes. The key was absent and frozen before.
             let version = UInt32(truncatingIfNeeded: item.origin == nil ? index : index &- 1)
@@ -259,6 +263,7 @@ struct KeyLoanExecution {
                 database.keyspace.resumeExpiry(of: key.span)
             } else {
                 machine.excuseGarbage { remove(key, now: now) }
+                database.keyspace.noteHandover(of: locate(key, now: now))
             }
             machine.ledger.forget(key.span)
         }
@@ -348,8 +353,7 @@ struct KeyLoanExecution {
                     place.isPresent || machine.wasWrittenInLoan(absent: place, record, last: index)
             }
             guard let version = database.keyspace.storedVersion(at: place) else {
-                parcel.items[position].version = database.keyspace.versionBound(
-                    ofAbsent: key.span, at: place)
+                parcel.items[position].version = database.keyspace.versionBound(ofAbsent: place)
                 continue
             }
             parcel.items[position].version = version
@@ -374,7 +378,7 @@ struct KeyLoanExecution {
         let place = locate(key, now: now)
         guard machine.isHome else {
             if belongsHome(key) {
-                item.wasWritten = database.keyspace.handOverWatch(of: key.span)
+                item.wasWritten = database.keyspace.isWatched(place)
             } else if let version = database.keyspace.lastVersion(ofAbsent: place) {
                 item.origin = origin(of: key, version: version)
             }
@@ -388,8 +392,8 @@ struct KeyLoanExecution {
             item.wasWritten =
                 place.isPresent || machine.wasWrittenInLoan(absent: place, record, last: index)
             item.isUnchanged = !item.wasWritten
-        } else if database.keyspace.handOverWatch(of: key.span) {
-            let version = database.keyspace.versionBound(ofAbsent: key.span, at: place)
+        } else if database.keyspace.isWatched(place) {
+            let version = database.keyspace.versionBound(ofAbsent: place)
             (item.isUnchanged, item.wasWritten) = (false, true)
             item.origin = ForeignVersion(version: version, index: index)
         }
@@ -452,8 +456,11 @@ struct KeyLoanExecution {
                 false
             }
         }
-        for key in loan.number == 0 && isExact ? database.keyspace.watchedKeys : []
-        where leaves(key.span) && database.keyspace.storedVersion(at: locate(key, now: .min)) == nil
+        let watched = loan.number == 0 && isExact ? database.keyspace.watchedKeys : []
+        // A shard inherits the list of the one from which it has split.
+        for key in watched
+        where leaves(key.span) && (machine.isHome || slots.serves(SlotID(key: key.span)))
+            && database.keyspace.storedVersion(at: locate(key, now: .min)) == nil
         {
             let members = KeyFamily.members(
                 of: key, includingDeadLetters: KeyFamily.isDeadLetters(key))

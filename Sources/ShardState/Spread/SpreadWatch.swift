@@ -118,7 +118,7 @@ package enum SpreadWatch {
             || !isExact && presence == .absentAtHome && machine.isHome
         {
             return database.keyspace.mayHaveChanged(at: place, after: index, through: last + 1)
-                || context.mayHaveForgotten(key, after: index, in: database.keyspace)
+                || context.mayHaveForgotten(place, after: index, in: database.keyspace)
         }
         guard isExact else { return false }
         // The key has moved, and has left a record at its destination if the watch was known.
@@ -195,7 +195,7 @@ package enum SpreadWatch {
                     !place.isPresent
                     && !keyspace.mayHaveChanged(at: place, after: index, through: applied + 1)
                     && !keyspace.mayHaveForgotten(
-                        key, after: index, through: applied + 1, isLogged: false)
+                        place, after: index, through: applied + 1, isLogged: false)
             }
             guard isVouchedFor else { continue }
             var (bytes, number) = (renewed.take() ?? [UInt8](copying: request.bytes), [UInt8]())
