@@ -183,13 +183,13 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
     @Test("is reported to the home shard key by key, or else counts as used up") func reports() {
         let reports = [true, false].map {
             ReserveReport(
-                .init(isPresent: true, isLongQueue: $0), hasBacklog: $0, hasFirstHalf: false,
+                $0 ? .longSortedSet : .absent, hasBacklog: $0, hasFirstHalf: false,
                 hasShare: !$0)
         }
         let text = ReserveReport.error(.outOfMemory, with: reports).text
         let (cause, read) = ReserveReport.read(text, keyCount: 2)
         expect(cause, equals: .outOfMemory)
-        expect(read.map(\.standing.isLongQueue), equals: [true, false])
+        expect(read.map(\.standing), equals: [.longSortedSet, .absent])
         let claims = [firstHalf, share, whole, ReserveClaim(.whole, needsBacklog: true)]
         expect(
             read.map { claims.map($0.admits) },

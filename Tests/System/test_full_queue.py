@@ -217,7 +217,7 @@ def test_each_class_of_writes_has_its_limit(nodes, entry):
         refused(client, *session())
         refused(client, "EVAL", SET, 1, *session()[1:])
         check_others_go_on(other)
-        accepted(client, "ZADD", "failed", DUE_TIME, JOB)
+        accepted(client, "ZADD", "started", DUE_TIME, "id")
         assert accepted(client, "EVAL", FETCH, 2, "jobs", "session:heartbeat", "now") == JOB
         assert accepted(client, "BRPOPLPUSH", "jobs", "taken", 1) == JOB
 
@@ -238,7 +238,7 @@ def test_records_that_are_removed_again_use_up_no_share(client):
         assert client.ask("HDEL", "running", number) == 1
 
 
-def test_a_sorted_set_of_jobs_is_a_backlog(client):
+def test_a_sorted_set_of_jobs_is_a_backlog(nodes, client):
     def schedule():
         # Until its next count, a node judges a write by its size, and such a member takes 1.4 times its own. Naming it twice
         # keeps a burst from passing the limit by an amount that depends on the machine's speed.
@@ -251,7 +251,26 @@ def test_a_sorted_set_of_jobs_is_a_backlog(client):
     refused(client, "EVAL", "return redis.call('ZADD', KEYS[1], 1, 'id')", 1, "postponed")
     check_others_go_on(client)
     accepted(client, "XGROUP", "CREATE", "ready", "workers", 0, "MKSTREAM")
-    accepted(client, "XADD", "ready", "*", "job", accepted(client, "ZPOPMIN", "postponed")[0])
+    # What the scheduler frees in one key and takes in another is no room for producers.
+    with connect(nodes, follower_of(nodes)) as scheduler:
+        while job := accepted(scheduler, "ZPOPMIN", "postponed"):
+            accepted(scheduler, "XADD", "ready", "*", "job", job[0])
+            client.ask(*schedule())
+            assert client.info("used_memory") < LIMIT + 3 * RESERVE // 4
+
+
+def test_results_may_take_the_place_of_their_jobs(client):
+    def enqueue(number):
+        return transaction(client, ("SET", f"job:{number}", JOB), ("ZADD", "due", DUE_TIME + number, number))
+
+    def is_full():
+        while not is_error(enqueue(next(NUMBERS))):
+            assert client.info("used_memory") < LIMIT + RESERVE // 2 + SLACK
+        return client.info("used_memory") > LIMIT + RESERVE // 2 - SLACK
+
+    wait_until(is_full, 10, "producers have used the first half")
+    for number in client.ask("ZRANGE", "due", 0, -1):
+        assert transaction(client, ("SET", f"result:{number}", JOB), ("ZREM", "due", number), ("DEL", f"job:{number}")) == ["OK", 1, 1]
 
 
 def test_a_few_large_jobs_are_a_long_queue(client):

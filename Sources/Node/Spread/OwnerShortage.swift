@@ -27,7 +27,7 @@ enum OwnerShortage {
                 return report.standing
             }
             // A shipped key of an owner that has room.
-            guard machine.custody(of: key) != .foreign else { return .init(isPresent: true) }
+            guard machine.custody(of: key) != .foreign else { return .collection }
             return machine.standing(of: key, in: SpreadRules.database, now: stamp)
         }
         guard let demand else { return nil }

@@ -113,7 +113,8 @@ extension Replicas {
             let used = shards[index].ownedMachine.memoryByteCount(of: need.database)
             let free = max(
                 quota.allowance.left(used: used),
-                quota.queueReserve.room(used: used).free(for: claim, taken: taken.onShard))
+                quota.queueReserve.room(used: used).free(
+                    for: claim, taken: max(taken.onShard, quota.queueReserve.keptByteCount)))
             guard byteCount < free else { return nil }
             left = free - quota.coming.total
         }
@@ -121,9 +122,10 @@ extension Replicas {
             for: byteCount, growth: need.growth, of: index,
             patience: services.settings.memoryPatienceMilliseconds, now: now)
         if onNodes == .lacking {
+            let onNode = max(taken.onNode, memory.queueReserve.keptByteCount)
             let peers = memory.peerReserves.room(
-                for: claim, taken: taken.onNode, on: followers(lacking: need, of: index, now: now))
-            let own = max(memory.left, memory.reserveRoom.free(for: claim, taken: taken.onNode))
+                for: claim, taken: onNode, on: followers(lacking: need, of: index, now: now))
+            let own = max(memory.left, memory.reserveRoom.free(for: claim, taken: onNode))
             guard byteCount < min(own, peers.reported) else { return nil }
             left = min(left, own - memory.awaitedGrowth, peers.left)
         }

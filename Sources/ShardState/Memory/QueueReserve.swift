@@ -39,6 +39,9 @@ package struct QueueReserve: Sendable {
     /// 0 while it is closed.
     package var byteCount: Int { isOpen ? size : 0 }
 
+    /// What no prefix's share includes, so that a job which is under way always has room.
+    package var keptByteCount: Int { size / 8 }
+
     private var size: Int { max(limit / 16, min(8 << 20, limit / 2)) }
 
     /// Opens or closes it. A `limit` of 0 is none.

@@ -10,7 +10,11 @@ package struct ReserveDemand {
         case producer
         /// It adds to a short one. Workers may empty that at once and keep the jobs elsewhere, so it has no share.
         case pusher
+        /// It adds a job to a sorted set, which workers empty in the same way. But they also put their failed jobs there.
+        case scheduler
         case other
+        /// It takes single elements from a collection, and stores what has become of them.
+        case finisher
         /// It stores nothing, except for captured events.
         case remover
         /// It only moves jobs, or sets up a consumer.
@@ -18,21 +22,16 @@ package struct ReserveDemand {
     }
 
     /// What the classification needs to know of a key.
-    package struct Standing {
-        package var isPresent: Bool
-        package var isLongQueue: Bool
-        package var isSortedSet: Bool
+    package enum Standing: UInt8 {
+        case absent
+        case withoutElements
+        case collection
+        /// A list or a stream.
+        case longQueue
+        case longSortedSet
 
-        package init(isPresent: Bool, isLongQueue: Bool = false, isSortedSet: Bool = false) {
-            (self.isPresent, self.isLongQueue) = (isPresent, isLongQueue)
-            self.isSortedSet = isSortedSet
-        }
-
-        package init(_ size: QueueSize) {
-            self.init(
-                isPresent: size.count > 0, isLongQueue: size.isLongQueue,
-                isSortedSet: size.type == .sortedSet)
-        }
+        fileprivate var hasElements: Bool { rawValue >= Self.collection.rawValue }
+        fileprivate var isLong: Bool { rawValue >= Self.longQueue.rawValue }
     }
 
     package fileprivate(set) var role = Role.remover
@@ -60,10 +59,11 @@ package struct ReserveDemand {
         switch role {
         case .mover: return [ReserveClaim(.whole, memory: memory)]
         case .remover: return [ReserveClaim(.whole, needsBacklog: true, memory: memory)]
+        case .finisher: return [ReserveClaim(.whole, needsBacklog: needsBacklog, memory: memory)]
         case .producer: break
-        case .pusher, .other:
+        case .pusher, .scheduler, .other:
             claims = [ReserveClaim(.firstHalf, needsBacklog: needsBacklog, memory: memory)]
-            if role == .other, !keys.isEmpty {
+            if role == .other || role == .scheduler && hasTakenJob, !keys.isEmpty {
                 claims.append(ReserveClaim(.share, needsBacklog: needsBacklog, memory: memory))
             }
         }
@@ -80,11 +80,15 @@ package struct ReserveDemand {
 }
 
 extension CommandExecutor {
+    /// A longer member of a sorted set is a job. Workers keep the IDs of running jobs in such sets too.
+    private static var longestIDByteCount: Int { 128 }
+
     /// The commands of a write, added up.
     private struct Survey {
         var demand = ReserveDemand()
         var (hasScript, hasPlainWrite, scriptNamesQueue) = (false, false, false)
-        var (moves, removes, acknowledges) = (false, false, false)
+        var (moves, removes, acknowledges, takes) = (false, false, false, false)
+        var (addsToIndex, createsKey) = (false, false)
     }
 
     /// Classifies a write or a transaction. `standing` describes its keys, which may be on other shards.
@@ -116,6 +120,8 @@ extension CommandExecutor {
         var demand = survey.demand
         demand.isScriptOnly = survey.hasScript && !survey.hasPlainWrite
         if demand.role == .remover, survey.moves { demand.role = .mover }
+        // The new key is the job, and the sorted set gets its ID.
+        if survey.addsToIndex, survey.createsKey { demand.role = min(demand.role, .scheduler) }
         if survey.hasScript, survey.hasPlainWrite {
             demand.talliesScripts = false
             return demand.role == .producer || survey.scriptNamesQueue ? nil : demand
@@ -125,8 +131,12 @@ extension CommandExecutor {
             demand.talliesScripts = false
             return survey.scriptNamesQueue && !survey.removes && !survey.acknowledges ? nil : demand
         }
-        // A transaction that also removes an element puts a job back, or caps its list.
-        if survey.removes { demand.role = max(demand.role, .other) }
+        if survey.takes, demand.role != .producer, !survey.hasScript {
+            demand.role = max(demand.role, .finisher)
+        } else if survey.removes {
+            // It puts a job back, or caps its list.
+            demand.role = max(demand.role, .other)
+        }
         return demand
     }
 
@@ -140,13 +150,17 @@ extension CommandExecutor {
         var role = ReserveDemand.Role.other
         if row.mayRunScript {
             survey.hasScript = true
-            if keys.contains(where: \.isLongQueue) { survey.scriptNamesQueue = true }
+            if keys.contains(where: \.isLong) { survey.scriptNamesQueue = true }
         } else if !row.needsMemory {
-            guard keys.contains(where: \.isPresent) else { return }
+            guard keys.contains(where: \.hasElements) else { return }
             if !categories.isDisjoint(with: [.list, .set, .sortedSet, .hash]) {
                 survey.removes = true
             }
             if row.isOfStreams { survey.acknowledges = true }
+            // A slow command removes a range, as a rate limiter does.
+            if row.takesJobs || row.isOfStreams, table.commands[index].flags.contains(.fast) {
+                survey.takes = true
+            }
             return
         } else if movesJobs(index) {
             return (survey.hasPlainWrite, survey.moves) = (true, true)
@@ -154,8 +168,14 @@ extension CommandExecutor {
             survey.hasPlainWrite = true
             if !categories.isDisjoint(with: [.list, .stream]) { role = .pusher }
             if role == .pusher || categories.contains(.sortedSet) { survey.demand.mayAddJob = true }
-            // Workers record their jobs in long sorted sets too, so only its share stops a producer of delayed jobs.
-            if keys.contains(where: { $0.isLongQueue && !$0.isSortedSet }) { role = .producer }
+            if categories.contains(.sortedSet),
+                (2..<command.count).contains(where: { command[$0].count > Self.longestIDByteCount })
+            {
+                role = .scheduler
+            }
+            if keys.contains(.longQueue) { role = .producer }
+            if keys.contains(.longSortedSet) { survey.addsToIndex = true }
+            if keys.contains(.absent) { survey.createsKey = true }
         }
         survey.demand.role = min(survey.demand.role, role)
         survey.demand.keys += positions.map { command.copy($0) }
@@ -174,8 +194,16 @@ extension StateMachine {
     package func standing(of key: Span<UInt8>, in database: DatabaseID, now: Int64)
         -> ReserveDemand.Standing
     {
-        var standing = ReserveDemand.Standing(isPresent: false)
-        withKeyspace(of: database) { standing = .init($0.queueSize(of: key, now: now)) }
+        var standing = ReserveDemand.Standing.absent
+        withKeyspace(of: database) { keyspace in
+            let size = keyspace.queueSize(of: key, now: now)
+            guard let type = size.type else { return }
+            if size.isLongQueue {
+                standing = type == .sortedSet ? .longSortedSet : .longQueue
+            } else {
+                standing = size.count > 0 ? .collection : .withoutElements
+            }
+        }
         return standing
     }
 }

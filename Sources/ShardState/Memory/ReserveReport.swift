@@ -6,31 +6,27 @@ import Primitives
 /// The owner refuses the `room` step, and appends one letter for each of its keys to the error.
 package struct ReserveReport: Equatable {
     private enum Bit: UInt8 {
-        case isPresent, isLongQueue, isSortedSet, hasBacklog, hasFirstHalf, hasShare
+        case hasBacklog, hasFirstHalf, hasShare
     }
 
     private static let separator: Character = "|"
     private static let firstLetter = UInt8(ascii: "0")
 
-    /// `nil` if the reserve is used up.
+    /// The key's standing, followed by each ``Bit``; `nil` if the reserve is used up.
     private let bits: UInt8?
 
     package init(
         _ standing: ReserveDemand.Standing, hasBacklog: Bool, hasFirstHalf: Bool, hasShare: Bool
     ) {
-        let flags = [
-            standing.isPresent, standing.isLongQueue, standing.isSortedSet, hasBacklog,
-            hasFirstHalf, hasShare,
-        ]
-        bits = flags.reversed().reduce(0) { $0 << 1 | ($1 ? 1 : 0) }
+        bits = [hasShare, hasFirstHalf, hasBacklog].reduce(standing.rawValue) {
+            $0 << 1 | ($1 ? 1 : 0)
+        }
     }
 
     private init(bits: UInt8?) { self.bits = bits }
 
     package var standing: ReserveDemand.Standing {
-        ReserveDemand.Standing(
-            isPresent: has(.isPresent), isLongQueue: has(.isLongQueue),
-            isSortedSet: has(.isSortedSet))
+        bits.flatMap { ReserveDemand.Standing(rawValue: $0 >> 3) } ?? .absent
     }
 
     package func admits(_ claim: ReserveClaim) -> Bool {
