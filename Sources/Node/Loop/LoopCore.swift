@@ -245,10 +245,12 @@ package struct LoopCore: ~Copyable {
         resendRefused(now: now)
         resumeSuspended(now: now)
         // A client's next requests may have waited for a fan-out, or for a confirmation.
-        while gatherReplies(now: now) || exchangeMessages(now: now)
+        var exchangesLeft = Self.exchangeLimit
+        while gatherReplies(now: now) || exchangesLeft > 0 && exchangeMessages(now: now)
             || services.cluster.hasHadRules && advanceLoans(now: now)
             || captures.isDue(now: now.boot) && advanceCaptures(now: now)
         {
+            exchangesLeft &-= 1
             resendRefused(now: now)
             resumeSuspended(now: now)
         }
@@ -296,6 +298,9 @@ package struct LoopCore: ~Copyable {
         }
         replicas.endTurn(using: &services)
     }
+
+    /// A waiting request may cause a message each time that it is tried. The turn must end all the same, so that what it waits for can arrive.
+    private static var exchangeLimit: Int { 64 }
 
     private mutating func receiveReadIndexMessages(now: Moment) {
         for message in replicas.readIndexMessages {

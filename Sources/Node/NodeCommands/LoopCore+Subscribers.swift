@@ -376,6 +376,9 @@ extension LoopCore {
             subscribers.aim(home, at: target(of: home, now: now), now: now.boot, using: &services)
             subscribers.feeds.setWantsBorrowedKeys(true, of: home)
         }
+        if isSpread, !isAtHome, let group = leaderWithNewerRules(of: keys) {
+            return waitForLeader(group, for: requester, now: now)
+        }
         for key in keys {
             if isAtHome { openFeed(toOwnerOf: key, now: now) }
             let slot =
@@ -396,6 +399,20 @@ extension LoopCore {
                 for: services.connections.reference(to: index))
         }
         if subscribers.feeds.hasUnsent { sendInterests(now: now) }
+        return nil
+    }
+
+    /// A shard that is led here, and has applied rules that this event loop has yet to learn. It would invalidate a key at once, again
+    /// for each try of a waiting request.
+    private func leaderWithNewerRules(of keys: [[UInt8]]) -> GroupID? {
+        let rules = services.cluster.spreadRules
+        for key in keys {
+            guard case .spread(let slot) = rules.placement(of: key.span),
+                let shard = replicas.shard(of: slot), replicas.shards[shard].isLeader,
+                replicas.shards[shard].machine?.spreadRules.version ?? 0 > rules.version
+            else { continue }
+            return replicas.shards[shard].group
+        }
         return nil
     }
 

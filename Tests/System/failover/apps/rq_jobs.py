@@ -8,7 +8,9 @@ if journal.PREFIX:
     os.environ["RQ_KEY_PREFIX"] = journal.PREFIX
 import rq  # noqa: E402
 
-queue = rq.Queue(journal.QUEUE or "default", connection=redis.Redis.from_url(journal.URL) if journal.URL else journal.master())
+NAME = journal.QUEUE or "default"
+# A worker moves each job to a second list with a blocking command, which needs both in one hash slot.
+queue = rq.Queue(f"{{{NAME}}}" if journal.IS_SPREAD else NAME, connection=redis.Redis.from_url(journal.URL) if journal.URL else journal.master())
 
 
 def worker():
