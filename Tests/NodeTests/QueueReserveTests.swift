@@ -184,7 +184,7 @@ private func at(_ milliseconds: Int) -> Instant { .zero.advanced(milliseconds: m
         let reports = [true, false].map {
             ReserveReport(
                 $0 ? .longSortedSet : .absent, hasBacklog: $0, hasFirstHalf: false,
-                hasShare: !$0)
+                hasShare: !$0, hasMost: true)
         }
         let text = ReserveReport.error(.outOfMemory, with: reports).text
         let (cause, read) = ReserveReport.read(text, keyCount: 2)

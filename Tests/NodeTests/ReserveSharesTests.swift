@@ -38,14 +38,14 @@ import Testing
             shares.measure(through: UInt64(applied)) { _ in
                 true
             } size: { _, _ in
-                size
+                (size, false)
             }
             expect(taken("running"), equals: expected)
         }
         shares.measure(through: 5) { _ in
             false
         } size: { _, _ in
-            0
+            (0, false)
         }
         expect(shares.isEmpty)
     }
@@ -56,9 +56,19 @@ import Testing
         shares.measure(through: 1) { _ in
             true
         } size: { key, _ in
-            key.count == 7 ? 50 : 60
+            (key.count == 7 ? 50 : 60, false)
         }
         expect([taken("running"), taken("session:new")], equals: [0, 10_000])
+    }
+
+    @Test("charge a long queue to no other key") mutating func longQueue() {
+        charge(100, to: "shop:retry")
+        shares.measure(through: 1) { _ in
+            true
+        } size: { _, _ in
+            (1050, true)
+        }
+        expect([taken("shop:retry"), taken("shop:queues")], equals: [1000, 0])
     }
 
     @Test("count a flood that has a prefix for each key") mutating func scattered() {

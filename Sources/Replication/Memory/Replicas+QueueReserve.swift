@@ -74,6 +74,7 @@ extension Replicas {
         guard whole == .there else { return .coming }
         let hasBacklog = room(for: ReserveClaim(.whole, needsBacklog: true)) != nil
         let hasFirstHalf = room(for: ReserveClaim(.firstHalf)) != nil
+        let hasMost = room(for: ReserveClaim(.most)) != nil
         var keys: [[UInt8]] = []
         names.visit { keys.append([UInt8](copying: $0)) }
         var reports: [ReserveReport] = []
@@ -87,7 +88,8 @@ extension Replicas {
                 of: key.span, in: need.database, now: shards[index].appliedStamp)
             reports.append(
                 ReserveReport(
-                    standing, hasBacklog: hasBacklog, hasFirstHalf: hasFirstHalf, hasShare: hasShare
+                    standing, hasBacklog: hasBacklog, hasFirstHalf: hasFirstHalf,
+                    hasShare: hasShare, hasMost: hasMost
                 ))
         }
         charge(need, to: keys, of: index, now: now)
@@ -178,7 +180,8 @@ extension Replicas {
         shares.measure(through: shards[index].resolvedOperation) { database in
             isLeader && (isNodeFull || machine.quota(of: database)?.free == 0)
         } size: { key, database in
-            machine.storedByteCount(of: key, in: database)
+            let standing = machine.standing(of: key, in: database, now: .min)
+            return (machine.storedByteCount(of: key, in: database), standing.isLong)
         }
         shards[index].local.memory.reserveShares = shares
     }

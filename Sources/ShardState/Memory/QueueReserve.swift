@@ -15,12 +15,12 @@ package struct QueueReserve: Sendable {
             (self.inFirstHalf, self.inWhole, self.isOpen) = (inFirstHalf, inWhole, isOpen)
         }
 
-        /// `taken` is what the write's keys have of the reserve already.
+        /// `taken` is what must remain free in the second half.
         package func free(for claim: ReserveClaim, taken: Int) -> Int {
             guard isOpen || !claim.needsBacklog else { return 0 }
             switch claim.depth {
             case .firstHalf: return inFirstHalf
-            case .share: return max(inFirstHalf, inWhole - taken)
+            case .share, .most: return max(inFirstHalf, inWhole - taken)
             case .whole: return inWhole
             }
         }

@@ -6,6 +6,8 @@ package struct ReserveClaim: Equatable, Sendable {
         case firstHalf
         /// While its keys have taken less of the reserve than is free (``ReserveShares``).
         case share
+        /// All but the ``QueueReserve/keptByteCount``.
+        case most
         case whole
     }
 

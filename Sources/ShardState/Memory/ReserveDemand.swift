@@ -31,7 +31,7 @@ package struct ReserveDemand {
         case longSortedSet
 
         fileprivate var hasElements: Bool { rawValue >= Self.collection.rawValue }
-        fileprivate var isLong: Bool { rawValue >= Self.longQueue.rawValue }
+        package var isLong: Bool { rawValue >= Self.longQueue.rawValue }
     }
 
     package fileprivate(set) var role = Role.remover
@@ -41,6 +41,8 @@ package struct ReserveDemand {
     fileprivate var talliesScripts = true
     /// Whether a plain command adds to a list, a sorted set or a stream.
     fileprivate var mayAddJob = false
+    /// Whether one puts a whole job into a sorted set.
+    fileprivate var schedulesJob = false
     /// Whether only scripts store something.
     fileprivate var isScriptOnly = false
 
@@ -59,11 +61,14 @@ package struct ReserveDemand {
         switch role {
         case .mover: return [ReserveClaim(.whole, memory: memory)]
         case .remover: return [ReserveClaim(.whole, needsBacklog: true, memory: memory)]
-        case .finisher: return [ReserveClaim(.whole, needsBacklog: needsBacklog, memory: memory)]
+        case .finisher: claims = [ReserveClaim(.most, needsBacklog: needsBacklog, memory: memory)]
         case .producer: break
         case .pusher, .scheduler, .other:
             claims = [ReserveClaim(.firstHalf, needsBacklog: needsBacklog, memory: memory)]
-            if role == .other || role == .scheduler && hasTakenJob, !keys.isEmpty {
+            if schedulesJob, hasTakenJob {
+                // Its credit may be on another connection of the pool.
+                claims.append(ReserveClaim(.most, memory: memory))
+            } else if role == .other, !keys.isEmpty {
                 claims.append(ReserveClaim(.share, needsBacklog: needsBacklog, memory: memory))
             }
         }
@@ -171,7 +176,7 @@ extension CommandExecutor {
             if categories.contains(.sortedSet),
                 (2..<command.count).contains(where: { command[$0].count > Self.longestIDByteCount })
             {
-                role = .scheduler
+                (role, survey.demand.schedulesJob) = (.scheduler, true)
             }
             if keys.contains(.longQueue) { role = .producer }
             if keys.contains(.longSortedSet) { survey.addsToIndex = true }

@@ -6,19 +6,20 @@ import Primitives
 /// The owner refuses the `room` step, and appends one letter for each of its keys to the error.
 package struct ReserveReport: Equatable {
     private enum Bit: UInt8 {
-        case hasBacklog, hasFirstHalf, hasShare
+        case hasBacklog, hasFirstHalf, hasShare, hasMost
     }
 
     private static let separator: Character = "|"
-    private static let firstLetter = UInt8(ascii: "0")
+    private static let firstLetter = UInt8(ascii: "!")
 
     /// The key's standing, followed by each ``Bit``; `nil` if the reserve is used up.
     private let bits: UInt8?
 
     package init(
-        _ standing: ReserveDemand.Standing, hasBacklog: Bool, hasFirstHalf: Bool, hasShare: Bool
+        _ standing: ReserveDemand.Standing, hasBacklog: Bool, hasFirstHalf: Bool, hasShare: Bool,
+        hasMost: Bool
     ) {
-        bits = [hasShare, hasFirstHalf, hasBacklog].reduce(standing.rawValue) {
+        bits = [hasMost, hasShare, hasFirstHalf, hasBacklog].reduce(standing.rawValue) {
             $0 << 1 | ($1 ? 1 : 0)
         }
     }
@@ -26,7 +27,7 @@ package struct ReserveReport: Equatable {
     private init(bits: UInt8?) { self.bits = bits }
 
     package var standing: ReserveDemand.Standing {
-        bits.flatMap { ReserveDemand.Standing(rawValue: $0 >> 3) } ?? .absent
+        bits.flatMap { ReserveDemand.Standing(rawValue: $0 >> 4) } ?? .absent
     }
 
     package func admits(_ claim: ReserveClaim) -> Bool {
@@ -34,6 +35,7 @@ package struct ReserveReport: Equatable {
         switch claim.depth {
         case .firstHalf: return has(.hasFirstHalf)
         case .share: return has(.hasFirstHalf) || has(.hasShare)
+        case .most: return has(.hasMost)
         case .whole: return true
         }
     }

@@ -26,6 +26,10 @@ package struct ReserveShares {
         var growth: Int
         /// Its last write, until which ``growth`` is an estimate.
         var operation: UInt64
+        /// A long queue's growth counts only for itself: it must not stop the small writes beside it, such as the list of queues.
+        var isLongQueue = false
+
+        var sharedGrowth: Int { isLongQueue ? 0 : growth }
     }
 
     /// The keys of a database that have one prefix.
@@ -37,7 +41,7 @@ package struct ReserveShares {
         /// Of the keys that are no longer measured.
         var settled = 0
 
-        var growth: Int { keys.reduce(settled) { $0 + $1.growth } }
+        var growth: Int { keys.reduce(settled) { $0 + $1.sharedGrowth } }
     }
 
     /// Hashes of a key's prefix, which ends at the last separator before its first digit, and of that prefix's first part.
@@ -83,8 +87,11 @@ package struct ReserveShares {
         for key in keys {
             let name = FamilyName(of: key.span, in: database)
             let family = families.first { $0.name == name }
-            let own = family?.keys.first { $0.name == key }?.growth ?? 0
-            let others = (family?.growth ?? 0) - own + (displaced[name.firstPart] ?? 0)
+            let tracked = family?.keys.first { $0.name == key }
+            let own = tracked?.growth ?? 0
+            let others =
+                (family?.growth ?? 0) - (tracked?.sharedGrowth ?? 0)
+                + (displaced[name.firstPart] ?? 0)
             most.onShard = max(most.onShard, own + others)
             most.onNode = max(most.onNode, own + others * shardCount(key.span))
         }
@@ -105,7 +112,7 @@ package struct ReserveShares {
             tracked.growth += byteCount / keys.count
             tracked.operation = operation
             if families[index].keys.count == Self.keyLimit {
-                families[index].settled += families[index].keys.removeFirst().growth
+                families[index].settled += families[index].keys.removeFirst().sharedGrowth
             }
             families[index].keys.append(tracked)
         }
@@ -115,7 +122,7 @@ package struct ReserveShares {
     /// Replaces the estimates of applied writes by what their keys have really gained or lost. It forgets the databases that don't use the reserve.
     package mutating func measure(
         through operation: UInt64, usesReserve: (DatabaseID) -> Bool,
-        size: (Span<UInt8>, DatabaseID) -> Int
+        size: (Span<UInt8>, DatabaseID) -> (byteCount: Int, isLongQueue: Bool)
     ) {
         families.removeAll { !usesReserve($0.database) }
         if families.isEmpty { displaced.removeAll() }
@@ -123,8 +130,9 @@ package struct ReserveShares {
             for position in families[index].keys.indices {
                 let key = families[index].keys[position]
                 guard key.operation <= operation, case let name = key.name else { continue }
-                families[index].keys[position].growth =
-                    size(name.span, families[index].database) - key.baseline
+                let (byteCount, isLongQueue) = size(name.span, families[index].database)
+                families[index].keys[position].growth = byteCount - key.baseline
+                families[index].keys[position].isLongQueue = isLongQueue
             }
         }
     }
