@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import proxies
@@ -257,6 +258,22 @@ def test_a_sorted_set_of_jobs_is_a_backlog(nodes, client):
             accepted(scheduler, "XADD", "ready", "*", "job", job[0])
             client.ask(*schedule())
             assert client.info("used_memory") < LIMIT + 3 * RESERVE // 4
+
+
+def test_jobs_that_move_all_at_once_stop_no_other_client(nodes, client):
+    """As Laravel's due jobs do. Until the sorted set has been freed, the jobs count twice."""
+    move = """local due = redis.call('ZRANGE', KEYS[1], 0, -1)
+              redis.call('ZREMRANGEBYRANK', KEYS[1], 0, -1)
+              for _, job in ipairs(due) do redis.call('RPUSH', KEYS[2], job) end"""
+    while not is_error(client.ask("ZADD", "postponed", DUE_TIME, f"{next(NUMBERS)}{JOB[:9000]}")):
+        pass
+    with connect(nodes, follower_of(nodes)) as worker, ThreadPoolExecutor() as pool:
+        moved = pool.submit(accepted, worker, "EVAL", move, 2, "postponed", "jobs")
+        rounds_after = 20
+        while rounds_after:
+            rounds_after -= moved.done()
+            accepted(client, "SET", f"session:{next(NUMBERS)}", "user")
+        moved.result()
 
 
 def test_results_may_take_the_place_of_their_jobs(client):

@@ -127,8 +127,9 @@ extension Replicas {
             let onNode = max(taken.onNode, memory.queueReserve.keptByteCount)
             let peers = memory.peerReserves.room(
                 for: claim, taken: onNode, on: followers(lacking: need, of: index, now: now))
-            let own = max(memory.left, memory.reserveRoom.free(for: claim, taken: onNode))
-            guard byteCount < min(own, peers.reported) else { return nil }
+            let obtainable = memory.reserveRoom.free(for: claim, taken: onNode)
+            guard byteCount < min(max(memory.left, obtainable), peers.reported) else { return nil }
+            let own = max(memory.left, obtainable - memory.node.garbage)
             left = min(left, own - memory.awaitedGrowth, peers.left)
         }
         return byteCount < left && onNodes != .coming ? .there : .coming

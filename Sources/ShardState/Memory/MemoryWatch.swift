@@ -99,7 +99,8 @@ package struct MemoryWatch: Sendable {
     /// 0: no limit.
     package var limit: Int { allowance.limit }
 
-    package var reserveRoom: QueueReserve.Room { queueReserve.room(used: node.used) }
+    /// Once deleted values have been freed. Jobs that move all at once count twice until then.
+    package var reserveRoom: QueueReserve.Room { queueReserve.room(used: node.used - node.garbage) }
 
     private var margin: Int { allowance.margin(forBurst: node.burst) }
 
