@@ -276,9 +276,9 @@ def test_jobs_that_move_all_at_once_stop_no_other_client(nodes, client):
         moved.result()
 
 
-def test_results_may_take_the_place_of_their_jobs(client):
+def check_results_take_the_place_of_their_jobs(client):
     def enqueue(number):
-        return transaction(client, ("SET", f"job:{number}", JOB), ("ZADD", "due", DUE_TIME + number, number))
+        return transaction(client, ("SET", f"job:{number}", JOB), ("ZADD", "app:orders", DUE_TIME + number, number))
 
     def is_full():
         while not is_error(enqueue(next(NUMBERS))):
@@ -286,8 +286,12 @@ def test_results_may_take_the_place_of_their_jobs(client):
         return client.info("used_memory") > LIMIT + RESERVE // 2 - SLACK
 
     wait_until(is_full, 10, "producers have used the first half")
-    for number in client.ask("ZRANGE", "due", 0, -1):
-        assert transaction(client, ("SET", f"result:{number}", JOB), ("ZREM", "due", number), ("DEL", f"job:{number}")) == ["OK", 1, 1]
+    for number in client.ask("ZRANGE", "app:orders", 0, -1):
+        assert transaction(client, ("SET", f"result:{number}", JOB), ("ZREM", "app:orders", number), ("DEL", f"job:{number}")) == ["OK", 1, 1]
+
+
+def test_results_may_take_the_place_of_their_jobs(client):
+    check_results_take_the_place_of_their_jobs(client)
 
 
 def test_a_few_large_jobs_are_a_long_queue(client):
@@ -545,3 +549,10 @@ def test_transactions_across_shards_follow_the_same_rules():
             assert transaction(worker, ("ZREM", "started", "a"), ("RPUSH", "jobs", "a"))[0] == 1
             accepted(worker, "LMOVE", "jobs", "taken", "LEFT", "RIGHT")
         check_replicas_are_equal(nodes)
+
+
+def test_results_may_take_the_place_of_jobs_in_other_shards():
+    """Some results belong to the home shard, whose part of their transaction removes nothing."""
+    with limited_cluster() as nodes, connect(nodes, follower_of(nodes)) as client:
+        spread(nodes, "--add", "*")
+        check_results_take_the_place_of_their_jobs(client)

@@ -291,6 +291,10 @@ struct KeyGate {
                 {
                     return .refuse(error)
                 }
+            } else if admission.plan.isWrite {
+                terms.claim = OwnerShortage.claimOfRemainder(
+                    of: request, row, by: session, on: shard, borrower, now: now, replicas, services
+                )
             }
             if admission.plan.isWrite {
                 note = .decision(

@@ -17,6 +17,35 @@ enum OwnerShortage {
         guard cause != .noReplicas, services.executor.table.rows[row].kind.isWrite else {
             return nil
         }
+        guard
+            case (let demand, var reports)? = demand(
+                of: request, row, on: shard, borrower, replicas, services)
+        else { return nil }
+        // A script has not declared the keys of the full owner.
+        if reports.isEmpty { reports = borrower?.reserves ?? [] }
+        return services.connections[session].requeueCredit.claims(for: demand, now: now).first {
+            claim in !reports.isEmpty && reports.allSatisfy { $0.admits(claim) }
+        }
+    }
+
+    /// The claim of the home shard's part of a transaction that ends a job in other shards. That part alone is an ordinary write.
+    static func claimOfRemainder(
+        of request: borrowing Request, _ row: Int, by session: SessionIndex, on shard: ShardIndex,
+        _ borrower: KeyBorrower?, now: Instant, _ replicas: borrowing Replicas,
+        _ services: borrowing LoopServices
+    ) -> ReserveClaim? {
+        guard replicas.mayHaveReserve || replicas.memory.rules.hasQuota,
+            let demand = demand(of: request, row, on: shard, borrower, replicas, services)?.0,
+            demand.role == .finisher
+        else { return nil }
+        return services.connections[session].requeueCredit.claims(for: demand, now: now).first
+    }
+
+    /// Classifies a request, and returns the full owners' reports on its keys.
+    private static func demand(
+        of request: borrowing Request, _ row: Int, on shard: ShardIndex, _ borrower: KeyBorrower?,
+        _ replicas: borrowing Replicas, _ services: borrowing LoopServices
+    ) -> (ReserveDemand, [ReserveReport])? {
         let (machine, stamp) = (
             replicas.shards[shard].ownedMachine, replicas.shards[shard].appliedStamp
         )
@@ -30,12 +59,7 @@ enum OwnerShortage {
             guard machine.custody(of: key) != .foreign else { return .collection }
             return machine.standing(of: key, in: SpreadRules.database, now: stamp)
         }
-        guard let demand else { return nil }
-        // A script has not declared the keys of the full owner.
-        if reports.isEmpty { reports = borrower?.reserves ?? [] }
-        return services.connections[session].requeueCredit.claims(for: demand, now: now).first {
-            claim in !reports.isEmpty && reports.allSatisfy { $0.admits(claim) }
-        }
+        return demand.map { ($0, reports) }
     }
 
     /// The error for a request that needs the memory or the replicas that an owner of its keys lacks.
