@@ -35,7 +35,7 @@ extension Keyspace {
 
     /// Whether an absent key may have been written after `index`, although no record says so.
     ///
-    /// - Parameter isLogged: Whether all replicas must give the same answer. Otherwise this replica's ``WatchedKeys`` can rule it out.
+    /// With `isLogged`, all replicas give the same answer. Otherwise this replica's ``WatchedKeys`` can rule it out.
     package func mayHaveForgotten(
         _ place: borrowing Place, after index: UInt64, through last: UInt64, isLogged: Bool
     ) -> Bool {

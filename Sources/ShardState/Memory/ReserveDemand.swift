@@ -48,9 +48,8 @@ package struct ReserveDemand {
 
     /// The claims to try, in order.
     ///
-    /// - Parameters:
-    ///   - hasTakenJob: Whether the connection has just done so. The reserve is then open to it.
-    ///   - hasCredit: Whether it may push a job.
+    /// `hasTakenJob` says whether the connection has just done so. The reserve is then open to it.
+    /// `hasCredit` says whether it may push a job.
     package func claims(hasTakenJob: Bool, hasCredit: (ReserveClaim.Credit) -> Bool)
         -> [ReserveClaim]
     {
