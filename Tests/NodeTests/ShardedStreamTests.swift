@@ -3,6 +3,7 @@ import Node
 import Primitives
 import RESP
 import Testing
+import Topology
 
 @testable import NodeProtocol
 
@@ -154,6 +155,10 @@ import Testing
 
     @Test("name deliveries, and refuse the token of an earlier one") func deliveries() throws {
         var pair = try Pair(seed: 4)
+        let featureVersion = NodeFeatureVersion(
+            node: LoopRig.node, featureVersion: FeatureVersion.newest)
+        pair.rig.post(.proposeMetadata(.setFeatureVersions([featureVersion])), to: 0)
+        pair.rig.advance(milliseconds: 200)
         _ = pair.rig.run(
             [["STREAM.SET", "sharded", "PARTITIONS", "4", "BY", "user"]], on: pair.clients[0])
         for _ in 0..<8 { pair.add() }
