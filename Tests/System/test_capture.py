@@ -291,6 +291,8 @@ def test_full_memory_allows_the_remedies_and_stops_the_copies_of_expiry(client):
         assert client.xdel("events", client.xrevrange("events", count=1)[0][0]) == 1
         assert client.execute_command("LOCK.RELEASE", "lock", "me") == 1
         client.execute_command("STREAM.SET", "events", "NOCAPTURE", "MAXLEN", 1)
+        # The LPOP has opened the queue reserve to this connection.
+        client.connection_pool.disconnect()
         with pytest.raises(redis.OutOfMemoryError):
             client.execute_command("STREAM.SET", "new", "MAXLEN", 1)
     finally:
