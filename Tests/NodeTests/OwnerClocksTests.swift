@@ -25,7 +25,7 @@ import Testing
         expect(finding((12...15, 0), (-30...40, 5000)), equals: .uncertain)
     }
 
-    @Test("are measured anew after a jump") func jump() {
+    @Test("are measured again after a jump") func jump() {
         expect(finding((-2...0, 0), (500...503, 10)), equals: .different)
         expect(finding((500...503, 0), (-2...0, 10)), equals: .equal)
     }
